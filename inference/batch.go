@@ -187,12 +187,12 @@ func (b *batch) answer(deviceErr *messages.DeviceError) {
 			v.rows.Add(uint64(r.Rows))
 			v.series.rows.Add(float64(r.Rows))
 			reply.Models = append(reply.Models, messages.ModelScores{Model: v.contract.Name, Version: v.version, Values: own})
-			if r.Model == "" {
+			if r.AllowsChallenger() {
 				reply.Models = b.appendCanary(reply.Models, v, i)
 			}
 		}
 		switch {
-		case len(versions) == 0 && r.Model == "":
+		case r.Model == "" && !slices.ContainsFunc(versions, (*loadedVersion).scoresCustomers):
 			reply.Models = nil
 		case len(reply.Models) > 0:
 			reply.Err = nil
@@ -246,6 +246,10 @@ func (p *parts) add(r *messages.ScoreRequest, from, to int) {
 		n := Width(Sequence)
 		in.Sequences = append(in.Sequences, r.Sequences[from*n:to*n])
 	}
+	if len(r.Candidates) > 0 {
+		n := Width(Candidates)
+		in.Candidates = append(in.Candidates, r.Candidates[from*n:to*n])
+	}
 	if in.Rows += to - from; p.room() == 0 {
 		p.flush()
 	}
@@ -260,6 +264,7 @@ func (p *parts) flush() {
 	p.first += in.Rows
 	clear(in.Features)
 	clear(in.Sequences)
+	clear(in.Candidates)
 	p.batch.picked = p.batch.picked[:0]
-	*in = Batch{Features: in.Features[:0], Sequences: in.Sequences[:0]}
+	*in = Batch{Features: in.Features[:0], Sequences: in.Sequences[:0], Candidates: in.Candidates[:0]}
 }

@@ -3,6 +3,7 @@ package inference
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"footfall/messages"
@@ -59,7 +60,13 @@ func (s *CallScorer) Score(ctx context.Context, r messages.ScoreRequest) (messag
 		if reply.Err != nil {
 			return none, reply.Err
 		}
-		return reply.Models[0], nil
+		// The last scores of all rows: a canary's, if it has scored them, else the champion's.
+		for _, scores := range slices.Backward(reply.Models) {
+			if len(scores.Values) == r.Rows {
+				return scores, nil
+			}
+		}
+		return none, &NotServingError{r.Model, r.Version} // only a canary has scored some of them
 	case <-ctx.Done():
 		return none, ctx.Err()
 	}

@@ -38,7 +38,7 @@ func (b *batch) chooseRows() {
 			if !b.set.isRequested(r, c.champion) || c.champion.missingInput(r) != nil {
 				continue
 			}
-			if r.Model == "" && !r.Synthetic && b.failed[champion] == nil && c.missingInput(r) == nil {
+			if r.AllowsChallenger() && !r.Synthetic && b.failed[champion] == nil && c.missingInput(r) == nil {
 				for row, customer := range r.Customers {
 					if messages.InShare(customer, c.model, c.share) {
 						chosen.rows[j] = append(chosen.rows[j], uint32(row))

@@ -16,6 +16,8 @@ const (
 	Features = "features"
 	// Sequence has the last shopping days of each customer, oldest first.
 	Sequence = "sequence"
+	// Candidates is the only input of [messages.Ranker], one row per customer and product.
+	Candidates = "candidates"
 )
 
 // Kind is the meaning of an output.
@@ -29,6 +31,8 @@ const (
 	SegmentID Kind = "segment"
 	// Amount is money in the currency of the cluster, at least 0.
 	Amount Kind = "amount"
+	// Relevance is a value from 0 to 1 that orders the candidates of one customer.
+	Relevance Kind = "relevance"
 )
 
 // Contract describes a version of a model: model.yaml.
@@ -59,7 +63,7 @@ type Contract struct {
 
 // Input is an input matrix of a model.
 type Input struct {
-	// Name is [Features] or [Sequence].
+	// Name is [Features], [Sequence] or [Candidates].
 	Name string `yaml:"name"`
 	// Tensor is the key of the input in the signature.
 	Tensor string `yaml:"tensor"`

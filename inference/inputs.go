@@ -87,7 +87,7 @@ func (c *inputCounter) count(r *messages.ScoreRequest, weight int) {
 		return
 	}
 	var bins [maxEdges + 1]int
-	_, values := matrixOf(r, c.input)
+	_, values := MatrixOf(r, c.input)
 	for i := column; i < len(values); i += width {
 		bins[c.bin(values[i])] += weight
 	}

@@ -273,7 +273,7 @@ func checkUnique[T any](v *validator, keyFormat string, items []T, id func(T) st
 }
 
 func (v *validator) checkInput(key string, in Input) {
-	switch rank := map[string]int{Features: 2, Sequence: 3}[in.Name]; {
+	switch rank := map[string]int{Features: 2, Sequence: 3, Candidates: 2}[in.Name]; {
 	case len(in.Shape) != rank:
 		v.add(key+".shape", "%v has %d dimensions, %s has %d", in.Shape, len(in.Shape), in.Name, rank)
 	case in.Width() > maxRowValues:

@@ -298,10 +298,12 @@ func (p *Pool) Visible() []messages.ModelScores {
 	}
 	var all []messages.ModelScores
 	for _, v := range set.champions {
-		all = append(all, messages.ModelScores{Model: v.contract.Name, Version: v.version})
+		if v.scoresCustomers() {
+			all = append(all, messages.ModelScores{Model: v.contract.Name, Version: v.version})
+		}
 	}
 	for _, c := range set.challengers {
-		if !c.shadow {
+		if !c.shadow && c.scoresCustomers() {
 			all = append(all, messages.ModelScores{Model: c.contract.Name, Version: c.version, Share: c.share})
 		}
 	}

@@ -5,19 +5,24 @@ import (
 	"slices"
 
 	"footfall/behavior"
+	"footfall/behavior/recommend"
 	"footfall/messages"
 )
 
 // SequenceDays is the number of shopping days in a sequence.
 const SequenceDays = 10
 
-// Columns returns the names of the last dimension of an input in the rows of customers, as package
-// behavior computes them. A model reads all columns of a sequence, and any features in any order.
+// Columns returns the names of the last dimension of an input in the rows of requests. A model reads
+// all columns of a sequence or of candidates, and any features in any order.
 func Columns(input string) []string {
-	if input == Sequence {
+	switch input {
+	case Sequence:
 		return behavior.SequenceNames[:]
+	case Candidates:
+		return recommend.FeatureNames[:]
+	default:
+		return behavior.FeatureNames
 	}
-	return behavior.FeatureNames
 }
 
 // Width returns the number of values of an input in a row of a customer, without expression features.
@@ -25,7 +30,7 @@ func Width(input string) int {
 	if input == Sequence {
 		return SequenceDays * len(behavior.SequenceNames)
 	}
-	return len(behavior.FeatureTable)
+	return len(Columns(input))
 }
 
 // RowWidth returns the number of values of an input in a row of a request.
@@ -157,6 +162,10 @@ func (c *Contract) Check(name string, version int) error {
 func (c *Contract) checkInputs() (errs []FieldError) {
 	for i, in := range c.Inputs {
 		key := fmt.Sprintf("inputs[%d]", i)
+		if reason := c.checkRanking(in); reason != "" {
+			errs = append(errs, FieldError{Key: key, Reason: reason})
+			continue
+		}
 		columns := behavior.SequenceNames[:]
 		if in.Name == Sequence && !slices.Equal(in.Shape, []int{-1, SequenceDays, len(columns)}) {
 			errs = append(errs, FieldError{Key: key + ".shape", Reason: fmt.Sprintf("is %v, but a sequence is [-1 %d %d]", in.Shape, SequenceDays, len(columns))})
@@ -177,4 +186,17 @@ func (c *Contract) checkInputs() (errs []FieldError) {
 		}
 	}
 	return errs
+}
+
+// checkRanking returns why an input does not suit the model's name or output; "" if it does.
+// Candidates and relevance belong to the ranker, which has nothing else.
+func (c *Contract) checkRanking(in Input) string {
+	switch isRanker := c.Name == messages.Ranker; {
+	case isRanker != (in.Name == Candidates) || isRanker != (c.Outputs[0].Kind == Relevance):
+		return fmt.Sprintf("the model %s, and no other, must have the single input %s and an output of the kind %s", messages.Ranker, Candidates, Relevance)
+	case isRanker && !slices.Equal(in.Features, Columns(Candidates)):
+		return fmt.Sprintf("has the features %v, but candidates have %v: train the model again", in.Features, Columns(Candidates))
+	default:
+		return ""
+	}
 }

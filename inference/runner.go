@@ -54,15 +54,27 @@ type Session interface {
 // Batch holds the rows of one run. The matrices are row-major and split into pieces, one for each
 // request; a piece holds whole rows.
 type Batch struct {
-	Rows      int
-	Features  [][]float32
-	Sequences [][]float32
+	Rows       int
+	Features   [][]float32
+	Sequences  [][]float32
+	Candidates [][]float32
 }
 
 // Input returns the pieces for a contract's input.
-func (b Batch) Input(name string) [][]float32 {
-	if name == Sequence {
-		return b.Sequences
+func (b *Batch) Input(name string) [][]float32 {
+	return *b.input(name)
+}
+
+// SetInput replaces the pieces for a contract's input.
+func (b *Batch) SetInput(name string, pieces ...[]float32) { *b.input(name) = pieces }
+
+func (b *Batch) input(name string) *[][]float32 {
+	switch name {
+	case Sequence:
+		return &b.Sequences
+	case Candidates:
+		return &b.Candidates
+	default:
+		return &b.Features
 	}
-	return b.Features
 }

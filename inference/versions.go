@@ -73,7 +73,10 @@ func (s *versionSet) isRequested(r *messages.ScoreRequest, v *loadedVersion) boo
 	if r.Version == "" && s.isChallenger(v) {
 		return false
 	}
-	return r.Model == "" || r.Model == v.contract.Name && (r.Version == "" || r.Version == v.version)
+	if r.Model == "" {
+		return v.scoresCustomers()
+	}
+	return r.Model == v.contract.Name && (r.Version == "" || r.Version == v.version)
 }
 
 // compare orders sets by number of models, then by the version of the first model that differs,
@@ -127,6 +130,9 @@ func newLoadedVersion(c *Contract, session Session, d *Device) *loadedVersion {
 	return v
 }
 
+// scoresCustomers reports whether the version is one of those that every customer has a score of.
+func (v *loadedVersion) scoresCustomers() bool { return v.contract.Name != messages.Ranker }
+
 // score runs the model once.
 func (v *loadedVersion) score(in Batch, scores []float32) error {
 	start := time.Now()
@@ -144,12 +150,7 @@ func (v *loadedVersion) warmUp(rows int) error { return v.runTestRows(v.emptyBat
 func (v *loadedVersion) emptyBatch(rows int) Batch {
 	b := Batch{Rows: rows}
 	for _, in := range v.contract.Inputs {
-		values := [][]float32{make([]float32, rows*in.Width())}
-		if in.Name == Sequence {
-			b.Sequences = values
-		} else {
-			b.Features = values
-		}
+		b.SetInput(in.Name, make([]float32, rows*in.Width()))
 	}
 	return b
 }
@@ -211,6 +212,8 @@ func (v *loadedVersion) scoreError(row int, score float32) error {
 	switch {
 	case math.IsNaN(float64(score)) || math.IsInf(float64(score), 0):
 		reason = "is not finite"
+	case !v.scoresCustomers():
+		reason = "is not from 0 to 1"
 	case v.segments != nil:
 		reason = "is not the id of a segment"
 	case v.contract.Outputs[0].Kind == Amount:
@@ -247,7 +250,7 @@ func (v *loadedVersion) checkComparable(other *loadedVersion) error {
 // missingInput reports a matrix or a feature that the version reads and the request does not have.
 func (v *loadedVersion) missingInput(r *messages.ScoreRequest) error {
 	for _, in := range v.contract.Inputs {
-		if field, have := matrixOf(r, in.Name); len(have) == 0 {
+		if field, have := MatrixOf(r, in.Name); len(have) == 0 {
 			return &RequestError{Field: field, Reason: fmt.Sprintf("is empty, but %s %s reads it", v.contract.Name, v.version)}
 		}
 	}

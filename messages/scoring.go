@@ -21,6 +21,9 @@ type ScoreRequest struct {
 	Expressions []FeatureExpression
 	// Sequences has Rows × 10 × 5 values, as behavior.Sequence orders them.
 	Sequences []float32
+	// Candidates has the rows for the model [Ranker], each for one customer and product, in the
+	// order of recommend.FeatureNames.
+	Candidates []float32
 	// Customers has a [CustomerHash] for each row; without it no canary and no shadow scores the
 	// rows.
 	Customers []uint64
@@ -39,6 +42,12 @@ type ScoreRequest struct {
 	Reply func(ScoreReply)
 }
 
+// AllowsChallenger reports whether a canary or shadow may score the rows of its customers. They do
+// so for requests of shards and for recommendations, but not for calls of a single model.
+func (r *ScoreRequest) AllowsChallenger() bool {
+	return r.Model == "" || r.Model == Ranker && r.Version == "" && len(r.Customers) > 0
+}
+
 // FeatureExpression identifies a feature that a user has defined. It has no name, because two model
 // versions may define one name differently.
 type FeatureExpression struct {
@@ -47,6 +56,10 @@ type FeatureExpression struct {
 	// Missing replaces a missing result.
 	Missing float32
 }
+
+// Ranker is the name of the model that orders recommended products. It scores products instead of
+// customers, so it runs only for requests that name it.
+const Ranker = "product_ranker"
 
 // ScoreReply has the scores of every model that could score the rows. If all models failed, Err
 // says why. If no model is serving, it has neither scores nor an error.

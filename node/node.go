@@ -27,6 +27,7 @@ import (
 	"footfall/internal/learning/assortment"
 	"footfall/internal/learning/forecast"
 	"footfall/internal/learning/monitor"
+	"footfall/internal/learning/ranking"
 	"footfall/internal/products"
 	"footfall/internal/rabbitmq/broker"
 	"footfall/internal/trackers/usage"
@@ -79,6 +80,8 @@ type Node struct {
 
 	// assortment has the statistics of products.
 	assortment *assortment.Service
+	// ranking measures the ranker.
+	ranking *ranking.Service
 
 	broker    *broker.Broker // nil if the log is a directory
 	storage   *storage.Storage
@@ -224,6 +227,8 @@ func New(o Options) (_ *Node, err error) {
 	n.openAudiences(reg)
 	n.openWarehouse(reg)
 	n.configureResync()
+	n.openAssortment()
+	n.openRanking()
 	tables, err := n.openReports(o.SQL, reg)
 	if err != nil {
 		return nil, err
@@ -236,7 +241,6 @@ func New(o Options) (_ *Node, err error) {
 	if err := n.openUploads(); err != nil {
 		return nil, err
 	}
-	n.openAssortment()
 	if err := n.openAPI(o, tables, trainings); err != nil {
 		return nil, err
 	}

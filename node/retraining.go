@@ -44,6 +44,9 @@ const canarySampleSize = 20_000
 // outcomes compares a version with the champion on the customers' actual behaviour since the end of
 // a day.
 func (n *Node) outcomes(ctx context.Context, c *inference.Contract, champion string, since int32) ([]retraining.Outcome, error) {
+	if c.Name == messages.Ranker {
+		return n.ranking.Outcomes(ctx, c, champion, since)
+	}
 	predicted, ok := c.Label()
 	if !ok {
 		return nil, nil

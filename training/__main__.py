@@ -79,16 +79,17 @@ def stage(args: argparse.Namespace, settings: config.Config) -> Iterator[Result]
         expressions.write_needed(settings, serving, args.work)
         return
     if args.stage == "features":
-        pipeline.features(settings, args.work, serving)
+        pipeline.features(settings, args.work, serving, chosen)
         return
     rows = None if args.stage == "package" else table.read(args.work / "features.parquet", settings.rows)
     for model in chosen:
         try:
+            own = None if rows is None else pipeline.rows_of(settings, model, rows, args.work)
             if args.stage == "train":
-                pipeline.train(settings, model, rows, args.work)
+                pipeline.train(settings, model, own, args.work)
                 result = Result(model.name, accepted=True, reasons=["trained"])
             elif args.stage == "evaluate":
-                result = pipeline.evaluate(settings, model, rows, args.work, champions.get(model.name))
+                result = pipeline.evaluate(settings, model, own, args.work, champions.get(model.name))
             else:
                 result = pipeline.evaluated(args.work, model.name)
                 result = pipeline.package(result, args.work, args.out, args.version)

@@ -12,11 +12,13 @@ from pathlib import Path
 from typing import Any, Literal
 
 import yaml
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidationInfo, field_validator, model_validator
 
 DEFAULT = Path(__file__).with_name("config.yaml")
 # It begins the names of the exported features that only a serving version reads.
 CHAMPION_PREFIX = "champion_"
+# The name under which nodes use a model to order recommendations.
+RANKER = "product_ranker"
 
 
 class ConfigError(ValueError):
@@ -73,23 +75,31 @@ class Model(_Section):
     Attributes:
         name: its key in `models`, and the name under which nodes serve it.
         description: meaning of the output, in a sentence; `{days}` stands for the label's period.
-        kind: kind of the output: a probability, an amount of money, or a segment.
+        kind: kind of the output: a probability, an amount of money, a segment, or the relevance of a product.
         label: the outcome that it predicts: `purchase` within the shop's short horizon; `churn`, `redeem` or
             `next_order` within its long one; or a column such as `churn_91d`. Segments are measured by how well they
-            predict it.
+            predict it. The ranker has `next_basket`.
         inputs: `sequence` for the last ten shopping days, names of features, patterns such as `visit_rate_*`, and names
-            with a leading `!` to leave out. By default all features. Segments have fixed inputs.
+            with a leading `!` to leave out. By default all features. Segments and the ranker have fixed
+            inputs.
         schedule: how the network is fitted.
         segments: number of segments.
     """
 
     name: str
     description: str
-    kind: Literal["probability", "amount", "segment"] = "probability"
-    label: str = Field(pattern=r"^(purchase|churn|redeem|next_order|.+_\d+d)$")
+    kind: Literal["probability", "amount", "segment", "relevance"] = "probability"
+    label: str = Field(pattern=r"^(purchase|churn|redeem|next_order|next_basket|.+_\d+d)$")
     inputs: tuple[str, ...] = Field(("*",), min_length=1)
     schedule: Schedule = Schedule()
     segments: int = Field(5, ge=2)
+
+    @field_validator("kind")
+    @classmethod
+    def _check_ranker(cls, kind: str, info: ValidationInfo) -> str:
+        if (kind == "relevance") != (info.data.get("name") == RANKER):
+            raise ValueError(f"does not fit: the model {RANKER}, and no other, has the kind relevance")
+        return kind
 
 
 class Splits(_Section):
@@ -140,6 +150,7 @@ class Config(_Section):
     Attributes:
         source: the training data: a source of `footfall features`, such as `node`, or a table that it has written: a
             file (.parquet), or a folder with its parts.
+        candidates: the rows of the ranker if the source is a table: a file of `footfall features --candidates`.
         timezone: time zone of a file, by default UTC.
         currency: currency of a file, by default USD.
         footfall: path of the footfall binary, which exports the features.
@@ -153,6 +164,7 @@ class Config(_Section):
     """
 
     source: str = "completejourney"
+    candidates: Path | None = None
     timezone: str | None = None
     currency: str | None = None
     footfall: Path = Path("bin/footfall")

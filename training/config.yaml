@@ -61,3 +61,10 @@ models:
     description: Which group of customers with similar shopping habits a customer is in, the most active first.
     kind: segment
     label: purchase
+
+  # It scores products, not customers, and has to beat the formula that orders recommendations without it.
+  product_ranker:
+    description: Orders a customer's products by their expected part in the next basket, if that comes within {days} days.
+    kind: relevance
+    label: next_basket
+    schedule: {epochs: 4, rate: 0.005, decay: 0.02, batch: 4096}

@@ -20,7 +20,7 @@ from training import expressions
 from training.config import Model
 from training.runtime import keras, tf
 from training.segments import Segment
-from training.table import SEQUENCE, Table, TableError
+from training.table import CANDIDATES, SEQUENCE, Table, TableError
 
 SIGNATURE = "serve"
 BINS = 10
@@ -68,6 +68,7 @@ def describe(
     """
     values = train.tensors(model.inputs)
     columns = {"sequence": SEQUENCE, "features": tuple(name for name in model.inputs if name != "sequence")}
+    columns[CANDIDATES] = train.names
     tensors = _signature(saved)
     if set(tensors.inputs) != set(values) or len(tensors.outputs) != 1:
         raise ValueError(

@@ -2,7 +2,7 @@
 
 Each stage leaves files in a working folder, with which the next one can start in another process:
 
-- ``features`` exports ``features.parquet``;
+- ``features`` exports ``features.parquet``, and ``candidates.parquet`` for the ranker;
 - ``train`` writes each model to ``models/<name>/``;
 - ``evaluate`` compares it with the serving version, and writes the result to ``evaluation/<name>.json``;
 - ``package`` copies the accepted ones to a folder of models, ``<name>/<version>/``.
@@ -67,8 +67,10 @@ def as_json(results: Result | list[Result]) -> str:
     return json.dumps(results, default=plain, indent=2) + "\n"
 
 
-def features(config: Config, work: Path, champions: Iterable[Path] = ()) -> Table:
+def features(config: Config, work: Path, champions: Iterable[Path] = (), models: Iterable[Model] = ()) -> Table:
     """Exports the features of the source, also for the serving versions in some folders, and reads them.
+
+    If the ranker is one of `models`, it also exports the candidates for :func:`rows_of`.
 
     Raises:
         TableError: if the command is missing or fails, or if it exports nothing to learn from.
@@ -78,6 +80,8 @@ def features(config: Config, work: Path, champions: Iterable[Path] = ()) -> Tabl
     out = work / "features.parquet"
     needed = expressions.write_needed(config, champions, work)
     command = [str(config.footfall), "features", config.source, "--out", str(out), "--config", str(needed)]
+    if any(model.kind == "relevance" for model in models):
+        command += ["--candidates", str(work / "candidates.parquet")]
     for option in ("timezone", "currency"):
         if value := getattr(config, option):
             command += [f"--{option}", value]
@@ -88,6 +92,22 @@ def features(config: Config, work: Path, champions: Iterable[Path] = ()) -> Tabl
     except subprocess.CalledProcessError as error:
         raise TableError(f"{' '.join(command)} failed with exit code {error.returncode}") from None
     return table.read(out, config.rows)
+
+
+def rows_of(config: Config, model: Model, rows: Table, work: Path) -> Table:
+    """Returns the rows that a model learns from: the candidates for the ranker, else those of :func:`features`.
+
+    Raises:
+        TableError: if there are no candidates to learn from.
+    """
+    if model.kind != "relevance":
+        return rows
+    if not config.candidates and table.files(Path(config.source)):
+        raise TableError(
+            "skipped, because the source is a table of customers: export the products with "
+            "footfall features --candidates FILE, and add --set candidates=FILE"
+        )
+    return table.read_candidates(config.candidates or work / "candidates.parquet")
 
 
 def bind(model: Model, rows: Table) -> Model:
@@ -101,6 +121,10 @@ def bind(model: Model, rows: Table) -> Model:
         inputs = segments.scale(rows.long_horizon).features
         if model.inputs not in (("*",), inputs):
             raise TableError(f"models.{model.name}.inputs: remove it; segments consist of {', '.join(inputs)}")
+    elif model.kind == "relevance":
+        inputs = (table.CANDIDATES,)
+        if model.inputs not in (("*",), inputs):
+            raise TableError(f"models.{model.name}.inputs: remove it; the ranker reads all features of the candidates")
     else:
         inputs = rows.resolve(model.inputs)
     description = model.description.replace("{days}", str(horizon(label)))
@@ -115,13 +139,15 @@ def train(config: Config, model: Model, rows: Table, work: Path) -> None:
     """
     model = bind(model, rows)
     parts = split(rows, model, config.splits)
-    expressions.check(config, model.name, model.inputs, parts.train)
-    from training import catalog, contract
+    if model.kind != "relevance":
+        expressions.check(config, model.name, model.inputs, parts.train)
+    from training import catalog, contract, ranking
 
     folder = work / "models" / model.name
     shutil.rmtree(folder, ignore_errors=True)
     folder.parent.mkdir(parents=True, exist_ok=True)
-    facts = catalog.fit(model, parts.train, parts.validate, folder, config.seed)
+    fit = ranking.fit if model.kind == "relevance" else catalog.fit
+    facts = fit(model, parts.train, parts.validate, folder, config.seed)
     named = catalog.segments_of(model, folder, parts.train)
     contract.write(folder, contract.describe(model, folder, parts.train, facts, named, config.seed))
 
@@ -141,9 +167,11 @@ def evaluate(config: Config, model: Model, rows: Table, work: Path, champion: Pa
     """
     model = bind(model, rows)
     parts = split(rows, model, config.splits)
+    folder = work / "models" / model.name
+    if model.kind == "relevance":
+        return _evaluate_ranker(config, model, parts.test, folder, champion)
     from training import catalog, contract, gate, measures, store
 
-    folder = work / "models" / model.name
     trained = contract.read(folder)
     evaluation = catalog.evaluate(model, folder, parts.train, parts.validate, parts.test)
     notes = []
@@ -171,6 +199,34 @@ def evaluate(config: Config, model: Model, rows: Table, work: Path, champion: Pa
         label="" if model.kind == "segment" else model.label,
         evaluation={**evaluation.figures, **facts, **trained["evaluation"]},
         champion=measures.figures(model.kind, parts.test.labels[model.label], old) if champion else None,
+        data=trained["data"],
+    )
+    tracking.record(config, model, result, folder)
+    return result
+
+
+def _evaluate_ranker(config: Config, model: Model, test: Table, folder: Path, champion: Path | None) -> Result:
+    """Compares a trained ranker with the formula, and with the serving version if there is one."""
+    from training import contract, gate, measures, ranking
+
+    trained, scores = contract.read(folder), ranking.score(folder, test)
+    new, formula = ranking.ndcg(test, model.label, scores), ranking.ndcg(test, model.label)
+    decisions = [gate.decide_ranking(test, new, formula, "the formula", config.gate, config.seed)]
+    figures = {"ndcg": float(new.mean()), "formula_ndcg": float(formula.mean()), "cases": len(new)}
+    figures |= {"first_day": int(test.day.min()), "last_day": int(test.day.max())}
+    before = None
+    if champion:
+        old_scores, rival = ranking.score(champion, test), f"version {contract.read(champion)['version']}"
+        old = ranking.ndcg(test, model.label, old_scores)
+        decisions.append(gate.decide_ranking(test, new, old, rival, config.gate, config.seed))
+        figures["champion_shift"], before = measures.shift(scores, old_scores), {"ndcg": float(old.mean())}
+    result = Result(
+        model=model.name,
+        accepted=all(decision.accepted for decision in decisions),
+        reasons=[decision.reason for decision in decisions],
+        label=model.label,
+        evaluation=figures | trained["evaluation"],
+        champion=before,
         data=trained["data"],
     )
     tracking.record(config, model, result, folder)
@@ -235,14 +291,15 @@ def run(
     with tempfile.TemporaryDirectory(prefix="footfall-training-") as scratch:
         work = work or Path(scratch)
         progress(f"exporting the features of {config.source}")
-        rows = features(config, work, [champions[model.name] for model in chosen if model.name in champions])
+        rows = features(config, work, [champions[model.name] for model in chosen if model.name in champions], chosen)
         weeks = f"from {rows.date(rows.day.min())} to {rows.date(rows.day.max())}"
         progress(f"{len(rows):,} rows of {len(rows.ids):,} customers {weeks}, with the labels {', '.join(rows.labels)}")
         for model in chosen:
             try:
+                own = rows_of(config, model, rows, work)
                 progress(f"{model.name}: training")
-                train(config, model, rows, work)
+                train(config, model, own, work)
                 progress(f"{model.name}: evaluating")
-                yield package(evaluate(config, model, rows, work, champions.get(model.name)), work, out, version)
+                yield package(evaluate(config, model, own, work, champions.get(model.name)), work, out, version)
             except TableError as error:
                 yield Result(model.name, accepted=False, reasons=[str(error)])

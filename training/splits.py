@@ -34,6 +34,8 @@ MIN_SPAN = 0.8
 # The test weeks of Complete Journey are fixed, so that results stay comparable: Sundays from 15 October to 17 December
 # 2017.
 COMPLETE_JOURNEY = (288, 351)
+# The ranker's begin a week earlier, so that it has seen no order of the days on which recommendations are benchmarked.
+COMPLETE_JOURNEY_RANKER = (280, 351)
 
 
 @dataclass(frozen=True)
@@ -73,7 +75,7 @@ def split(table: Table, model: Model, options: Splits) -> Split:
     else:
         first = last - 7 * (options.test_weeks - 1)
         if table.source.startswith("completejourney") and not options.through:
-            first, last = COMPLETE_JOURNEY
+            first, last = COMPLETE_JOURNEY_RANKER if model.kind == "relevance" else COMPLETE_JOURNEY
         test = known & (table.day >= first) & (table.day <= last)
         learn &= table.day <= first - days
         needed = WARM_UP + 7 * MIN_WEEKS + days + 7 * options.test_weeks + days
@@ -105,7 +107,7 @@ def _check(result: Split, model: Model, options: Splits) -> None:
         outcomes = rows.labels[model.label]
         counts = [("known", len(rows))]
         if model.kind != "amount":
-            counts = [("true", np.count_nonzero(outcomes == 1)), ("false", np.count_nonzero(outcomes == 0))]
+            counts = [("true", np.count_nonzero(outcomes > 0)), ("false", np.count_nonzero(outcomes == 0))]
         for value, count in counts:
             if count < minimum:
                 raise TableError(

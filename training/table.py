@@ -1,11 +1,13 @@
 """The table that ``footfall features`` exports.
 
 A row is a snapshot of a customer at the end of a day: features, the last ten shopping days, and labels, which say what
-the customer did next. The file names the features; this code has no list of them.
+the customer did next. The file names the features; this code has no list of them. A table of candidates has a row
+for each of a customer's products instead, and no shopping days: see :mod:`training.ranking`.
 """
 
 from __future__ import annotations
 
+import contextlib
 import datetime
 import hashlib
 import json
@@ -26,6 +28,8 @@ from training.config import CHAMPION_PREFIX, Feature
 # The values of one shopping day in a sequence, in order.
 SEQUENCE: tuple[str, ...] = ("age_days", "gap_days", "log_spend", "departments", "discount_share")
 SEQUENCE_DAYS = 10
+# The only input of the ranker: all features of a table of candidates.
+CANDIDATES = "candidates"
 
 # The built-in features that exist for several windows, whose days end their names.
 WINDOWED = re.compile(r"(?:visit_days|visit_rate|gap_ends)_(\d+)")
@@ -155,11 +159,13 @@ class Table:
         return self.features if names == self.names else self.features[:, [self.names.index(name) for name in names]]
 
     def tensors(self, inputs: tuple[str, ...]) -> dict[str, NDArray[np.float32]]:
-        """Returns the inputs of a model by name: `sequence` [n, 10, 5], `features` [n, names], or both.
+        """Returns the inputs of a model by name: `sequence` [n, 10, 5], `features` [n, names], both, or `candidates`.
 
         Raises:
             TableError: if the table lacks a feature.
         """
+        if inputs == (CANDIDATES,):
+            return {CANDIDATES: self.features}
         names = tuple(name for name in inputs if name != "sequence")
         sequence = {"sequence": self.sequence} if "sequence" in inputs else {}
         return sequence | ({"features": self.columns(names)} if names else {})
@@ -225,6 +231,28 @@ def read(source: Path, max_rows: int | None = None) -> Table:
         raise TableError(f"{source}: {error}") from None
 
 
+def read_candidates(path: Path) -> Table:
+    """Reads an export of ``footfall features --candidates``, which limits its own size.
+
+    Raises:
+        TableError: if the shop has nothing for a ranker to learn from, or as :func:`read` does.
+    """
+    with contextlib.suppress(OSError, pa.ArrowException):  # read reports them
+        about = pq.read_metadata(path)
+        products = (about.metadata or {}).get(b"footfall.products")
+        if products is None:
+            raise TableError(f"{path} has no candidates: export them with footfall features --candidates")
+        if int(products) < 2:
+            found = "only one product" if int(products) else "no products"
+            raise TableError(f"skipped, because the orders name {found}: a ranker needs product_id in their line items")
+        if about.num_rows == 0:
+            raise TableError(
+                "skipped, because no customer has bought products on two days that are old enough to learn from: "
+                "recommendations use the formula until the history has grown"
+            )
+    return read(path)
+
+
 def _sample(file: pq.ParquetFile, share: float) -> pa.Table:
     """Reads a share of the rows, without ever holding all rows in memory.
 
@@ -252,7 +280,9 @@ def of_arrow(file: pa.Table) -> Table:
     """
     metadata = file.schema.metadata or {}
     names = _features(file, metadata)
-    missing = [c for c in ("customer_id", "day", "date", *names, "sequence") if c not in file.column_names]
+    has_candidates = "product_id" in file.column_names
+    needed = ("customer_id", "day", "date", *names, "product_id" if has_candidates else "sequence")
+    missing = [c for c in needed if c not in file.column_names]
     if missing or not names:
         raise TableError(
             f"column {', '.join(missing) or 'of features'} is missing: export it again with footfall features"
@@ -272,14 +302,14 @@ def of_arrow(file: pa.Table) -> Table:
         day=day,
         names=names,
         features=features,
-        sequence=_sequences(file),
+        sequence=np.empty((file.num_rows, 0, len(SEQUENCE)), np.float32) if has_candidates else _sequences(file),
         labels={n: _label(file, n) for n in file.column_names if n not in names and re.search(r"_\d+d$", n)},
         source=_source(metadata),
         first=datetime.date.fromisoformat(file.column("date")[0].as_py()) - datetime.timedelta(days=int(day[0]) - 1),
         days=int(metadata.get(b"footfall.days", day.max())),
         expressions={name: Feature.model_validate(f) for name, f in json.loads(_definitions(metadata)).items()},
     )
-    if len(np.unique(customer.astype(np.int64) << 32 | day)) < len(table):
+    if not has_candidates and len(np.unique(customer.astype(np.int64) << 32 | day)) < len(table):
         raise TableError("a customer has two rows of one day")
     return table
 

@@ -207,16 +207,17 @@ func splitAfter(own []purchase, day int32) (before, after []purchase) {
 	return own[:n], own[n:]
 }
 
-// Customers yields the purchases of each customer, sorted by day. A slice is valid until the next.
-func (s *Sample) Customers() iter.Seq[[]Purchase] {
-	return func(yield func([]Purchase) bool) {
+// Customers yields the hash of each customer's ID, and the purchases, sorted by day. A slice is valid
+// until the next.
+func (s *Sample) Customers() iter.Seq2[uint32, []Purchase] {
+	return func(yield func(uint32, []Purchase) bool) {
 		var named []Purchase
-		for _, own := range s.customers(s.through) {
+		for i, own := range s.customers(s.through) {
 			named = named[:0]
 			for _, p := range own {
 				named = append(named, Purchase{s.products[p.Product].ID, p.Day})
 			}
-			if !yield(named) {
+			if !yield(s.hashes[i], named) {
 				return
 			}
 		}

@@ -31,6 +31,7 @@ type Purchases struct {
 	tallies   []productTally
 	visits    []int32
 	weights   []float64
+	baskets   []basket
 }
 
 // Product is a product that a customer has bought.
@@ -60,11 +61,7 @@ func Today(rec behavior.Record, clockDay int32, s *productstats.Stats) int32 {
 // orders and lines. A shared ID is no person, and has no purchases.
 func (p *Purchases) Load(h behavior.History, today int32) {
 	p.loadOrders(h, today)
-	if p.index == nil {
-		p.index = map[string]int32{}
-	}
-	clear(p.index)
-	p.Products, p.purchases, p.tallies = p.Products[:0], p.purchases[:0], p.tallies[:0]
+	p.clearProducts()
 	for visit, o := range p.eachOrder {
 		p.lines = o.Lines(p.lines)
 		for i := range p.lines {
@@ -73,7 +70,32 @@ func (p *Purchases) Load(h behavior.History, today int32) {
 			}
 		}
 	}
-	// The visits of all products share one array.
+	p.listVisits()
+}
+
+// loadSampled is Load for the purchases of a [productstats.Sample] up to a day.
+func (p *Purchases) loadSampled(purchases []productstats.Purchase, today int32) {
+	p.Today, p.Days, p.orders = today, p.Days[:0], p.orders[:0]
+	p.clearProducts()
+	for i, b := range purchases {
+		if i == 0 || b.Day != purchases[i-1].Day {
+			p.Days = append(p.Days, b.Day)
+		}
+		p.add(b.ProductID, int32(len(p.Days)-1))
+	}
+	p.listVisits()
+}
+
+func (p *Purchases) clearProducts() {
+	if p.index == nil {
+		p.index = map[string]int32{}
+	}
+	clear(p.index)
+	p.Products, p.purchases, p.tallies = p.Products[:0], p.purchases[:0], p.tallies[:0]
+}
+
+// listVisits sets the visits of all products, which share one array.
+func (p *Purchases) listVisits() {
 	p.visits = slices.Grow(p.visits[:0], len(p.purchases))
 	start := int32(0)
 	for i, t := range p.tallies {

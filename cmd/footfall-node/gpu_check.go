@@ -177,11 +177,7 @@ func randomRows(c *inference.Contract) inference.Batch {
 		for i := range values {
 			values[i] = float32(rnd.ExpFloat64() * 8)
 		}
-		if in.Name == inference.Sequence {
-			batch.Sequences = [][]float32{values}
-		} else {
-			batch.Features = [][]float32{values}
-		}
+		batch.SetInput(in.Name, values)
 	}
 	return batch
 }

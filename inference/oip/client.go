@@ -115,18 +115,20 @@ func (e *ServerError) Error() string {
 }
 
 func matrix(r messages.ScoreRequest, input string) []float32 {
-	if input == inference.Sequence {
-		return r.Sequences
-	}
-	return r.Features
+	_, values := inference.MatrixOf(&r, input)
+	return values
 }
 
 // shape returns the shape of an input.
 func (m *metadata) shape(input string, rows int) []int64 {
-	if input == inference.Features {
+	switch input {
+	case inference.Features:
 		return []int64{int64(rows), int64(m.features.Len())}
+	case inference.Candidates:
+		return []int64{int64(rows), int64(inference.Width(input))}
+	default:
+		return []int64{int64(rows), inference.SequenceDays, int64(len(inference.Columns(input)))}
 	}
-	return []int64{int64(rows), inference.SequenceDays, int64(len(inference.Columns(input)))}
 }
 
 // model returns the metadata of a model, from the cache if possible.
@@ -150,6 +152,9 @@ func (c *Client) model(ctx context.Context, name, version string) (*metadata, er
 			m.version = m.versions[0] // nodes name the one that serves first
 		}
 	}
+	if names := meta.GetProperties()[inference.Candidates]; names != "" && names != strings.Join(inference.Columns(inference.Candidates), ",") {
+		return nil, &ServerError{name, "its candidates have other features than those of this version of Footfall"}
+	}
 	defined, err := expressionsOf(features, meta.GetProperties())
 	if err != nil {
 		return nil, &ServerError{name, err.Error()}
@@ -159,7 +164,7 @@ func (c *Client) model(ctx context.Context, name, version string) (*metadata, er
 	}
 	for _, in := range meta.GetInputs() {
 		input := in.GetName()
-		if input != inference.Features && input != inference.Sequence {
+		if input != inference.Features && input != inference.Sequence && input != inference.Candidates {
 			return nil, &ServerError{name, fmt.Sprintf("its input is %.80q, but rows have %s and %s", input, inference.Features, inference.Sequence)}
 		}
 		if want := m.shape(input, -1); in.GetDatatype() != fp32 || !slices.Equal(in.GetShape(), want) {

@@ -99,17 +99,21 @@ type modelRequest struct {
 	share float64
 }
 
-// split returns one request for the model that q names, or one for each model and one for each
-// canary.
+// split returns one request for the model that q names, or else for each model of customers, and one
+// for each canary that may score rows.
 func (r *remote) split(q *messages.ScoreRequest) (all []modelRequest) {
 	if q.Model != "" {
-		return []modelRequest{{ScoreRequest: *q}}
+		all = append(all, modelRequest{ScoreRequest: *q})
 	}
 	for _, m := range *r.models.Load() {
-		own := modelRequest{ScoreRequest: *q}
-		own.Model = m.Name
-		all = append(all, own)
-		if m.Canary != "" && len(q.Customers) == q.Rows {
+		if q.Model == "" && m.Name != messages.Ranker {
+			own := modelRequest{ScoreRequest: *q}
+			own.Model = m.Name
+			all = append(all, own)
+		} else if m.Name != q.Model {
+			continue
+		}
+		if m.Canary != "" && q.AllowsChallenger() && len(q.Customers) == q.Rows {
 			if c := canaryRequest(q, m); c.Rows > 0 {
 				all = append(all, c)
 			}
@@ -122,20 +126,23 @@ func (r *remote) split(q *messages.ScoreRequest) (all []modelRequest) {
 func canaryRequest(q *messages.ScoreRequest, m Model) modelRequest {
 	c := modelRequest{ScoreRequest: *q, share: m.Share}
 	c.Model, c.Version = m.Name, m.Canary
-	c.Features, c.Sequences, c.Rows = nil, nil, 0
-	features, sequence := inference.RowWidth(q, inference.Features), inference.Width(inference.Sequence)
+	c.Features, c.Sequences, c.Candidates, c.Rows = nil, nil, nil, 0
 	hash := messages.ModelHash(m.Name)
+	appendRow := func(to []float32, input string, row int) []float32 {
+		if _, values := inference.MatrixOf(q, input); len(values) > 0 {
+			width := inference.RowWidth(q, input)
+			return append(to, values[row*width:(row+1)*width]...)
+		}
+		return nil
+	}
 	for row, customer := range q.Customers {
 		if !messages.InShare(customer, hash, m.Share) {
 			continue
 		}
 		c.rows = append(c.rows, uint32(row))
-		if len(q.Features) > 0 {
-			c.Features = append(c.Features, q.Features[row*features:(row+1)*features]...)
-		}
-		if len(q.Sequences) > 0 {
-			c.Sequences = append(c.Sequences, q.Sequences[row*sequence:(row+1)*sequence]...)
-		}
+		c.Features = appendRow(c.Features, inference.Features, row)
+		c.Sequences = appendRow(c.Sequences, inference.Sequence, row)
+		c.Candidates = appendRow(c.Candidates, inference.Candidates, row)
 	}
 	c.Rows = len(c.rows)
 	return c

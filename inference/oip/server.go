@@ -119,6 +119,9 @@ func (s *Server) modelMetadata(model, version string) (*pb.ModelMetadataResponse
 	}
 	for _, in := range c.Inputs {
 		m.Inputs = append(m.Inputs, &pb.ModelMetadataResponse_TensorMetadata{Name: in.Name, Datatype: fp32, Shape: shapeOf(in.Shape)})
+		if in.Name == inference.Candidates {
+			m.Properties = map[string]string{inference.Candidates: strings.Join(in.Features, ",")}
+		}
 		if in.Name == inference.Features {
 			m.Properties = map[string]string{inference.Features: strings.Join(in.Features, ",")}
 			for i := range c.Expressions {

@@ -89,9 +89,12 @@ func (q *inferRequest) bind(c *inference.Contract, maxRows int) (*messages.Score
 				return nil, invalidArgument(field+".data", "row %d: %s is %v, not a finite number", j/width, want.Features[j%len(want.Features)], v)
 			}
 		}
-		if in.name == inference.Sequence {
+		switch in.name {
+		case inference.Sequence:
 			r.Sequences = values
-		} else {
+		case inference.Candidates:
+			r.Candidates = values
+		default:
 			features, err := inference.NewPicker(want.Features, c.Expressions)
 			if err != nil {
 				return nil, invalidArgument(field, "%s", err)

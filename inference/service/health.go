@@ -123,6 +123,19 @@ func (s *Service) Meaning(model, version string) (segments map[int]string, proba
 	})
 }
 
+// HasRanker reports whether this node or another member has a version of [messages.Ranker], even if
+// none serves now.
+func (s *Service) HasRanker() bool {
+	if slices.ContainsFunc(s.models.Registry().Models(), func(m inference.Model) bool { return m.Name == messages.Ranker && len(m.Versions) > 0 }) {
+		return true
+	}
+	if s.hasDevices() {
+		p := s.pool.Load()
+		return p != nil && p.Champion(messages.Ranker) != "" // it outlives its files
+	}
+	return slices.ContainsFunc(s.remote.report(), func(m *footfallv1.Model) bool { return m.GetName() == messages.Ranker })
+}
+
 // Contract returns the contract of a version; nil if this node can't read it.
 func (s *Service) Contract(model, version string) *inference.Contract {
 	return s.models.Registry().Contract(model, version)

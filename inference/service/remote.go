@@ -164,7 +164,7 @@ func (r *remoteDevices) visible() (all []messages.ModelScores) {
 			for _, v := range m.GetVersions() {
 				state := rollout.VersionState(v.GetState())
 				same := func(one messages.ModelScores) bool { return one.Model == m.GetName() && one.Version == v.GetVersion() }
-				if (state == rollout.Serving || state == rollout.Canary) && !slices.ContainsFunc(all, same) {
+				if (state == rollout.Serving || state == rollout.Canary) && m.GetName() != messages.Ranker && !slices.ContainsFunc(all, same) {
 					one := messages.ModelScores{Model: m.GetName(), Version: v.GetVersion()}
 					if state == rollout.Canary {
 						one.Share = v.GetTraffic()

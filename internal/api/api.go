@@ -131,7 +131,8 @@ func New(o Options) (*API, error) {
 	}
 	ingest := newIngest(o.Ingest, o.Identity, o.Limits, o.Metrics, o.Now)
 	customers := &Customers{
-		host: o.Queries, id: o.Identity, models: o.Models, reports: o.Reports, past: o.Past, router: router,
+		metrics: o.Metrics,
+		host:    o.Queries, id: o.Identity, models: o.Models, reports: o.Reports, past: o.Past, router: router,
 		validator: messages.Validator{Shards: o.Identity.Shards, Currency: o.Identity.Currency, Rules: messages.NoRules},
 		names:     &lists.NameChecker{Host: o.Queries, Router: router, Shards: o.Identity.Shards, Now: o.Now},
 	}

@@ -48,6 +48,7 @@ type Customers struct {
 	past    Past            // nil without history
 	router  *routing.Router // nil for a single node
 	admin   *Admin
+	metrics *Metrics
 	// definitions has the audiences, which memberships refer to.
 	definitions Definitions
 	catalogue   Catalogue

@@ -27,11 +27,14 @@ func (s *Customers) checkExplainable(model string) error {
 		return withDetails(codes.Unavailable, "explain: the models are being loaded: try again", retryDetail()).Err()
 	}
 	var names []string
+	if model == messages.Ranker {
+		return &messages.FieldError{Field: "explain", Reason: model + " scores products, not customers: each recommendation has its own reason"}
+	}
 	for _, c := range s.models.Serving() {
 		if c.Name == model {
 			return nil
 		}
-		if !slices.Contains(names, c.Name) { // each version has a contract
+		if c.Name != messages.Ranker && !slices.Contains(names, c.Name) { // each version has a contract
 			names = append(names, c.Name)
 		}
 	}

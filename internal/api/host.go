@@ -110,6 +110,8 @@ type Models interface {
 	Explain(ctx context.Context, model string, row *messages.ScoreRequest) (*inference.Explanation, error)
 	// Features returns the expression features of the serving versions; nil if there are none.
 	Features() *expression.Features
+	// HasRanker reports whether the cluster has a version of [messages.Ranker], even if none serves now.
+	HasRanker() bool
 	// Segment returns the name of the segment that a model version's score stands for, or "" if the
 	// model does not assign segments.
 	Segment(model, version string, score float32) string

@@ -36,6 +36,8 @@ func (q *scriptedModels) MaxRows() int { return 100 }
 
 func (*scriptedModels) Features() *expression.Features { return nil }
 
+func (*scriptedModels) HasRanker() bool { return false }
+
 func (q *scriptedModels) Serving() []*inference.Contract {
 	if q.none || q.loading {
 		return nil

@@ -129,7 +129,9 @@ func (s *Customers) modelNames(ctx context.Context) []string {
 		return expression.AnyModel
 	}
 	for _, m := range list.GetModels() {
-		names = append(names, m.GetName())
+		if m.GetName() != messages.Ranker {
+			names = append(names, m.GetName())
+		}
 	}
 	return names
 }

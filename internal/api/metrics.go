@@ -16,14 +16,15 @@ import (
 // Metrics are the metrics of a node's API. Their labels are bounded: reasons by the fields of an
 // event, methods by the services.
 type Metrics struct {
-	query       *prometheus.HistogramVec
-	rejections  *prometheus.CounterVec
-	unnotified  prometheus.Counter
-	members     *prometheus.GaugeVec
-	panics      prometheus.Counter
-	rejectionOf map[string]prometheus.Counter
-	oip         *oip.Metrics
-	trackers    *prometheus.CounterVec
+	query           *prometheus.HistogramVec
+	rejections      *prometheus.CounterVec
+	unnotified      prometheus.Counter
+	members         *prometheus.GaugeVec
+	panics          prometheus.Counter
+	rejectionOf     map[string]prometheus.Counter
+	oip             *oip.Metrics
+	trackers        *prometheus.CounterVec
+	rankerFallbacks prometheus.Counter
 }
 
 // Reasons of rejections that are not a field of an event.
@@ -61,6 +62,10 @@ func NewMetrics(reg prometheus.Registerer, version string) *Metrics {
 			Name: "footfall_tracker_requests_total",
 			Help: "Requests with events from the SDKs of trackers, by protocol and result: accepted, refused, or unavailable, after which SDKs retry.",
 		}, []string{"protocol", "result"}),
+		rankerFallbacks: factory.NewCounter(prometheus.CounterOpts{
+			Name: "footfall_ranker_fallbacks_total",
+			Help: "Recommendations that the formula ordered, because the model product_ranker failed or did not answer in time.",
+		}),
 		oip:         oip.NewMetrics(reg),
 		rejectionOf: map[string]prometheus.Counter{},
 	}

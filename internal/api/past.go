@@ -16,6 +16,7 @@ import (
 	"footfall/actors"
 	"footfall/actors/fold"
 	"footfall/behavior"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -78,7 +79,7 @@ func (s *Customers) scoresAt(ctx context.Context, then *actors.Answer, at int64)
 	row := *s.modelRow(then, at)
 	last := ""
 	for _, model := range s.models.Serving() { // the default version of each comes first
-		if model.Name == last {
+		if model.Name == last || model.Name == messages.Ranker {
 			continue
 		}
 		last = model.Name

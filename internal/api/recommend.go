@@ -77,13 +77,13 @@ func (s *Customers) Recommend(ctx context.Context, r *footfallv1.RecommendReques
 func (s *Customers) recommendLocal(ctx context.Context, r *footfallv1.RecommendRequest) (*footfallv1.Recommendations, error) {
 	a, err := s.askPurchases(ctx, r.GetCustomerId(), r.GetWaitFor())
 	if _, unknown := errors.AsType[*actors.NotFoundError](err); unknown {
-		return s.recommendTo(nil, r), nil
+		return s.recommendTo(ctx, nil, r), nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	if a.Redirect == "" {
-		return s.recommendTo(a, r), nil
+		return s.recommendTo(ctx, a, r), nil
 	}
 	merged := proto.CloneOf(r)
 	merged.CustomerId = a.Redirect
@@ -95,13 +95,13 @@ func (s *Customers) recommendLocal(ctx context.Context, r *footfallv1.RecommendR
 		return out, err
 	})
 	if statusOf(err).Code() == codes.NotFound {
-		return s.recommendTo(nil, r), nil
+		return s.recommendTo(ctx, nil, r), nil
 	}
 	return out, err
 }
 
 // recommendTo returns the recommendations for a customer; a is nil for an unknown ID.
-func (s *Customers) recommendTo(a *actors.Answer, r *footfallv1.RecommendRequest) *footfallv1.Recommendations {
+func (s *Customers) recommendTo(ctx context.Context, a *actors.Answer, r *footfallv1.RecommendRequest) *footfallv1.Recommendations {
 	stats, products, limit := s.productStats(), s.host.Catalogue(), int(r.GetLimit())
 	out := &footfallv1.Recommendations{CustomerId: r.GetCustomerId(), Known: a != nil, RankedBy: "popularity", StatsDate: formatStatsDate(stats)}
 	p := purchasesPool.Get().(*recommend.Purchases)
@@ -127,10 +127,7 @@ func (s *Customers) recommendTo(a *actors.Answer, r *footfallv1.RecommendRequest
 			out.RankedBy = "ease"
 		}
 	} else {
-		if list = p.BuyAgain(stats.Formula(), stats, products, limit); len(list) > 0 {
-			out.RankedBy = "formula"
-		}
-		list = p.Fill(list, stats, products, limit)
+		list = p.Fill(s.buyAgain(ctx, p, stats, limit, out), stats, products, limit)
 	}
 
 	switch {

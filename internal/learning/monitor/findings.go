@@ -10,6 +10,7 @@ import (
 
 	"footfall/behavior"
 	"footfall/inference"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -57,6 +58,9 @@ var groups = map[string][]string{
 // feature may depend on any.
 func dependsOn(c *inference.Contract, measure string) bool {
 	return len(c.Expressions) > 0 || slices.ContainsFunc(c.Inputs, func(in inference.Input) bool {
+		if in.Name == inference.Candidates {
+			return measure == "visits" || measure == "departments" // they change the baskets
+		}
 		return in.Name == inference.Sequence || slices.ContainsFunc(in.Features, func(name string) bool {
 			i := slices.IndexFunc(behavior.FeatureTable[:], func(f behavior.Feature) bool { return f.Name == name })
 			return i >= 0 && slices.Contains(groups[measure], behavior.FeatureTable[i].Group)
@@ -91,6 +95,13 @@ func qualityFindings(c *inference.Contract, quality *footfallv1.Report) []Findin
 		r := row{cells}
 		if r.text("model") != c.Name+" "+c.VersionString() || r.text("state") != "worse" {
 			continue
+		}
+		if c.Name == messages.Ranker {
+			own, formula := r.number("ndcg"), r.number("formula_ndcg")
+			return []Finding{{
+				Model: c.Name, Version: c.VersionString(), Kind: Quality, Since: r.day("from"), Through: r.day("to"), Value: own, Limit: formula,
+				Text: fmt.Sprintf("From %s to %s, the product ranker ordered products worse than the formula: its NDCG@10 is %.3f, the formula's %.3f", r.text("from"), r.text("to"), own, formula),
+			}}
 		}
 		loss, avoidable := r.number("log_loss"), r.number("avoidable_loss")
 		return []Finding{{

@@ -58,6 +58,12 @@ func compare(outcomes []Outcome) difference {
 	return d
 }
 
+// Margin returns half the 95% interval of the mean gain of a row.
+func Margin(outcomes []Outcome) float64 {
+	d := compare(outcomes)
+	return d.high - d.mean
+}
+
 func (d difference) String() string {
 	return fmt.Sprintf("what %d customers did in %d cases: its error is smaller by %.4f [%.4f, %.4f]", d.customers, d.rows, d.mean, d.low, d.high)
 }
@@ -78,6 +84,9 @@ func (s *Service) judge(ctx context.Context, state rollout.State, trial *footfal
 	}
 	predicted, _ := contract.Label()
 	since, days := dayOf(trial.GetSince()), predicted.Days
+	if state.Model == messages.Ranker {
+		days = contract.Outputs[0].Horizon()
+	}
 	if days >= maxModelAgeDays { // the next version would be due before the first outcome
 		days = 0
 	}

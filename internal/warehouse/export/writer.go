@@ -42,18 +42,22 @@ func NewParquet(w io.Writer, c Columns, metadata ...Metadata) Writer {
 		names, groups, defined[f.Name] = append(names, f.Name), append(groups, f.Name), f
 	}
 	definitions, _ := json.Marshal(defined) // the numbers are finite
+	metadata = append([]Metadata{
+		{"footfall.features", strings.Join(names, ",")}, {"footfall.groups", strings.Join(groups, ",")}, {"footfall.expressions", string(definitions)},
+	}, metadata...)
+	return &parquetWriter{w: newParquetFile(w, columns, metadata), columns: columns}
+}
+
+func newParquetFile(w io.Writer, columns []column, metadata []Metadata) *parquet.GenericWriter[any] {
 	options := []parquet.WriterOption{
 		schema(columns),
 		parquet.Compression(&zstd.Codec{Level: zstd.SpeedFastest}),
 		parquet.CreatedBy("footfall", "", ""),
-		parquet.KeyValueMetadata("footfall.features", strings.Join(names, ",")),
-		parquet.KeyValueMetadata("footfall.groups", strings.Join(groups, ",")),
-		parquet.KeyValueMetadata("footfall.expressions", string(definitions)),
 	}
 	for _, m := range metadata {
 		options = append(options, parquet.KeyValueMetadata(m.Key, m.Value))
 	}
-	return &parquetWriter{w: parquet.NewGenericWriter[any](w, options...), columns: columns}
+	return parquet.NewGenericWriter[any](w, options...)
 }
 
 type parquetWriter struct {

@@ -19,6 +19,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
+	"footfall/behavior/recommend"
 	"footfall/behavior/value"
 	"footfall/internal/warehouse"
 	"footfall/messages"
@@ -52,6 +53,8 @@ type Options struct {
 	Catalogue func() *catalogue.Catalogue
 	// Value returns the parameters of forecasts, nil as long as there are none.
 	Value func() *value.Model
+	// RankerQuality, which may be nil, returns the latest measurements of the ranker.
+	RankerQuality func(context.Context) ([]recommend.RankerQuality, error)
 	// CheckRule validates an expression as lists do, and returns its warnings.
 	CheckRule func(ctx context.Context, where string) (warnings []string, err error)
 	// Select calls each with the customers of a shard that a list would have; where may be nil. It
@@ -238,6 +241,9 @@ func (c *call) define(ctx context.Context, d *definition) (err error) {
 	case stored, selected: // only the owners have these rows; a subquery may have the same name
 		return nil
 	case provided:
+		if d.name == rankerTable {
+			return c.defineRanker(ctx)
+		}
 		return c.products.define(ctx, c.session, c.o.Catalogue())
 	case gathered:
 		return c.gatherTable(ctx, d)

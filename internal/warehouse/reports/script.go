@@ -63,6 +63,7 @@ func warehouseScript() script {
 		s[name] = &definition{name: name, kind: stored}
 	}
 	s[productsTable] = &definition{name: productsTable, kind: provided}
+	s[rankerTable] = &definition{name: rankerTable, kind: provided}
 	s[selectionTable] = &definition{name: selectionTable, kind: selected}
 	if err := s.add(warehouse.ValidViews); err != nil {
 		panic(err) // the text is part of the program

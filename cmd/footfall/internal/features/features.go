@@ -10,7 +10,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
@@ -18,6 +17,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
+	"footfall/behavior/catalogue"
 	"footfall/behavior/cycle"
 	"footfall/behavior/label"
 	"footfall/client"
@@ -57,6 +57,10 @@ SOURCE is one of:
                                                    of 64 parts, which together have all customers
   node                                             the warehouse of the running node that --node names
 
+--candidates also exports the products that customers may buy again, for the model product_ranker:
+up to 64 per customer and Sunday, for a sample of the customers on the newest 52 Sundays. They use no
+order after --to.
+
 --format lifetimes exports one row per customer with frequency, recency, T and monetary_value, as
 the Python package lifetimes needs them.`,
 		Example: `  footfall features completejourney --out build/features.parquet
@@ -70,10 +74,11 @@ the Python package lifetimes needs them.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&opts.Out, "out", "", "output file, or - for standard output")
+	flags.StringVar(&opts.Candidates, "candidates", "", "also write the training rows of the model product_ranker to this Parquet file")
 	flags.StringVar(&opts.format, "format", "", "parquet, csv or lifetimes (default: csv if --out ends in .csv, otherwise parquet)")
 	flags.StringVar(&opts.Every, "every", "week", "one row per customer for each week (at the end of Sunday) or day")
 	flags.StringVar(&opts.from, "from", "", "first day, such as 2017-01-01")
-	flags.StringVar(&opts.to, "to", "", "last day, such as 2017-12-31; with --format lifetimes the end of the observation")
+	flags.StringVar(&opts.To, "to", "", "last day, such as 2017-12-31; with --format lifetimes the end of the observation")
 	flags.StringVar(&opts.Unit, "unit", "week", "with --format lifetimes: unit of recency and T, week or day")
 	flags.StringVar(&opts.Part, "part", "0/1", "with a warehouse: the part to export, counted from 0, and the number of parts")
 	flags.StringVar(&opts.config, "config", "", "configuration with your own features (default: training/config.yaml of the checkout, if there is one)")
@@ -113,7 +118,9 @@ func runFeatures(cmd *cobra.Command, app *cli.App, opts *Options, args []string)
 
 // Options are the flags of 'footfall features'.
 type Options struct {
-	Out, format, Every, from, to, Unit, Part, Timezone, Currency string
+	Out, format, Every, from, To, Unit, Part, Timezone, Currency string
+	// Candidates is the file for the training rows of the ranker; empty for none.
+	Candidates string
 	// Settings override the horizons.
 	Settings cycle.Settings
 	// Expressions are the expression features to export. The command reads them from the file config.
@@ -121,7 +128,9 @@ type Options struct {
 	config      string
 
 	// horizons are the shop's; zero until they are known.
-	horizons             cycle.Horizons
+	horizons cycle.Horizons
+	// catalogue excludes products from the candidates; it may be nil.
+	catalogue            *catalogue.Catalogue
 	columns              export.Columns
 	days                 export.Days
 	unitDays             float64
@@ -140,6 +149,9 @@ func (f *Options) Validate() error {
 	}
 	if f.format != "parquet" && f.format != "csv" && f.format != "lifetimes" {
 		return cli.Usagef("--format %s: use parquet, csv or lifetimes", f.format)
+	}
+	if f.Candidates != "" && (f.format == "lifetimes" || !strings.HasSuffix(f.Candidates, ".parquet") || f.Candidates == f.Out) {
+		return cli.Usagef("--candidates %s: name a .parquet file other than --out, and omit --format lifetimes", f.Candidates)
 	}
 	switch f.Every {
 	case "week":
@@ -173,7 +185,7 @@ func (f *Options) Validate() error {
 	for _, d := range []struct {
 		flag, value string
 		into        *int32
-	}{{"from", f.from, &f.days.From}, {"to", f.to, &f.days.To}} {
+	}{{"from", f.from, &f.days.From}, {"to", f.To, &f.days.To}} {
 		if d.value == "" {
 			continue
 		}
@@ -184,7 +196,7 @@ func (f *Options) Validate() error {
 		*d.into = day
 	}
 	if f.days.From != 0 && f.days.To != 0 && f.days.From > f.days.To {
-		return cli.Usagef("--from %s is after --to %s", f.from, f.to)
+		return cli.Usagef("--from %s is after --to %s", f.from, f.To)
 	}
 	return nil
 }
@@ -266,6 +278,11 @@ func exportWarehouse(ctx context.Context, app *cli.App, dir string, f *Options) 
 			return err
 		}
 	}
+	if f.Candidates != "" {
+		if f.catalogue, err = past.Catalogue(ctx); err != nil {
+			return err
+		}
+	}
 	if f.days.To == 0 || f.days.To > past.LastDay {
 		f.days.To = past.LastDay
 	}
@@ -323,18 +340,36 @@ func writeOutput(app *cli.App, f *Options, result *exportResult, write func(io.W
 	return err
 }
 
-// newWriter returns a writer for the format. Parquet files also get the source of the rows as
-// metadata.
-func (f *Options) newWriter(w io.Writer, source, digest string, loc *time.Location, more ...export.Metadata) export.Writer {
+// newWriter returns a writer for the format.
+func (f *Options) newWriter(w io.Writer, data *datasets.Dataset) export.Writer {
 	if f.format == "csv" {
 		return export.NewCSV(w, f.columns)
 	}
-	return export.NewParquet(w, f.columns, append([]export.Metadata{
-		{Key: "footfall.source", Value: source},
-		{Key: "footfall.digest", Value: digest},
-		{Key: "footfall.timezone", Value: loc.String()},
+	return export.NewParquet(w, f.columns, metadataOf(data)...)
+}
+
+// metadataOf returns the metadata of a Parquet file, which name the source of its rows.
+func metadataOf(data *datasets.Dataset) []export.Metadata {
+	return []export.Metadata{
+		{Key: "footfall.source", Value: data.Name},
+		{Key: "footfall.digest", Value: data.Digest},
+		{Key: "footfall.timezone", Value: data.Location.String()},
 		{Key: "footfall.fold_version", Value: strconv.Itoa(behavior.FoldVersion)},
-	}, more...)...)
+		{Key: "footfall.day_1", Value: behavior.FormatDate(data.FirstDay)},
+		{Key: "footfall.days", Value: strconv.Itoa(int(data.LastDay-data.FirstDay) + 1)},
+	}
+}
+
+// writeCandidates writes the file of --candidates. horizon is the shop's long one, in days.
+func writeCandidates(ctx context.Context, app *cli.App, src *export.History, data *datasets.Dataset, f *Options, horizon int) error {
+	c := export.Candidates{
+		FirstDay: data.FirstDay, LastDay: min(data.LastDay, cmp.Or(f.days.To, data.LastDay)),
+		Horizon: int32(horizon), Share: 1 / float64(f.partCount), Catalogue: f.catalogue,
+	}
+	p := app.NewProgress("candidates", int64(c.LastDay-c.FirstDay)+1)
+	defer p.End()
+	c.Progress = func(day int32, _ int) { p.Update(int64(day-c.FirstDay)+1, behavior.FormatDate(day)) }
+	return export.WriteFile(f.Candidates, func(w io.Writer) error { return c.Write(ctx, w, src, metadataOf(data)...) })
 }
 
 // derivesHorizons reports whether the export still needs the horizons of its source.
@@ -355,9 +390,12 @@ func writeRows(ctx context.Context, app *cli.App, src export.History, data *data
 	if err := f.columns.Check(); err != nil {
 		return 0, err
 	}
-	out := &constantFinder{Writer: f.newWriter(w, data.Name, data.Digest, data.Location,
-		export.Metadata{Key: "footfall.day_1", Value: behavior.FormatDate(data.FirstDay)},
-		export.Metadata{Key: "footfall.days", Value: strconv.Itoa(int(data.LastDay-data.FirstDay) + 1)})}
+	if f.Candidates != "" {
+		if err := writeCandidates(ctx, app, &src, data, f, horizons.Long); err != nil {
+			return 0, err
+		}
+	}
+	out := &constantFinder{Writer: f.newWriter(w, data)}
 	defer out.warn(app, f.Expressions)
 	p := app.NewProgress("export", int64(data.LastDay-data.FirstDay)+1)
 	defer p.End()

@@ -4,6 +4,7 @@ package models
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,6 +14,7 @@ import (
 	"footfall/behavior/label"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -66,7 +68,11 @@ var metricColumns = []string{"auc", "average_precision", "log_loss", "ece", "sil
 // printModels prints a table, and below it the running trials and the errors of versions.
 func printModels(app *cli.App, models []*footfallv1.Model) error {
 	columns := []string{"model", "version", "predicts", "state", ">traffic", "device", ">rows"}
-	for _, name := range metricColumns {
+	metrics := metricColumns
+	if slices.ContainsFunc(models, func(m *footfallv1.Model) bool { return m.GetName() == messages.Ranker }) {
+		metrics = slices.Concat(metrics, []string{"ndcg"})
+	}
+	for _, name := range metrics {
 		columns = append(columns, ">"+name)
 	}
 	t := format.NewTable(columns...)
@@ -77,7 +83,7 @@ func printModels(app *cli.App, models []*footfallv1.Model) error {
 				trials = append(trials, trialLine(m.GetName(), v))
 			}
 			row := table.Row{m.GetName(), v.GetVersion(), formatLabel(v.GetPredicts()), v.GetState(), formatPercent(v.GetTraffic()), v.GetDevice(), format.Count(v.GetRows())}
-			for _, name := range metricColumns {
+			for _, name := range metrics {
 				row = append(row, formatMetric(v.GetEvaluation(), name))
 			}
 			t.AppendRow(row)
@@ -125,6 +131,9 @@ func trialLine(model string, v *footfallv1.ModelVersion) string {
 func formatLabel(name string) string {
 	if l, ok := label.Parse(name); ok {
 		return l.Describe()
+	}
+	if days, ok := strings.CutPrefix(name, "next_basket_"); ok {
+		return "the next basket within " + strings.TrimSuffix(days, "d") + " days"
 	}
 	return name
 }

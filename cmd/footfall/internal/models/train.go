@@ -11,18 +11,21 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"footfall/behavior"
 	"footfall/behavior/cycle"
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/features"
 	"footfall/cmd/footfall/internal/format"
 	"footfall/inference"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -34,7 +37,9 @@ func NewTrainCommand(app *cli.App) *cobra.Command {
 		Short: "Train models on the shop's own history, and publish the better ones",
 		Long: `Train models on the history of the shop that the node belongs to. Each new version is compared with
 the one that serves, on the newest weeks whose outcomes are known. Only a version that is
-significantly better is published. A first version has to beat the best single feature.
+significantly better is published. A first version has to beat the best single feature. The model
+product_ranker, which orders recommendations, always has to beat the formula, too; a shop whose
+orders name no products has none.
 
 Models predict the horizons that 'footfall shop' shows, and keep their period. After the horizons
 have changed, the next version counts as a first one, and replaces the serving version at once.
@@ -91,6 +96,9 @@ type trainResult struct {
 }
 
 func runTrain(ctx context.Context, app *cli.App, models []string, f *trainOptions) (err error) {
+	if _, err := behavior.ParseDate(f.through); f.through != "" && err != nil {
+		return cli.Usagef("--through %s: write a date such as 2026-09-30", f.through)
+	}
 	python, env, err := findTraining(app)
 	if err != nil {
 		return err
@@ -124,7 +132,11 @@ func runTrain(ctx context.Context, app *cli.App, models []string, f *trainOption
 		args := slices.Concat([]string{"-m", "training", stage}, models, options, f.configArgs())
 		return runPython(ctx, app, python, env, args)
 	}
-	source, err := trainingSource(ctx, app, dir, f, func() (inference.ExpressionFeatures, error) {
+	var candidates string
+	if !isTable(f.source) && (len(models) == 0 || slices.Contains(models, messages.Ranker)) {
+		candidates = filepath.Join(dir, "candidates.parquet")
+	}
+	source, err := trainingSource(ctx, app, dir, candidates, f, func() (inference.ExpressionFeatures, error) {
 		if err := runStage("expressions", "--champions", champions, "--work", work); err != nil {
 			return nil, err
 		}
@@ -135,7 +147,11 @@ func runTrain(ctx context.Context, app *cli.App, models []string, f *trainOption
 	}
 
 	results := filepath.Join(dir, "results.json")
-	if err := runStage("all", "--source", source, "--champions", champions, "--out", out, "--work", work, "--results", results); err != nil {
+	options := []string{"--source", source, "--champions", champions, "--out", out, "--work", work, "--results", results}
+	if candidates != "" {
+		options = append(options, "--set", "candidates="+strconv.Quote(candidates))
+	}
+	if err := runStage("all", options...); err != nil {
 		return err
 	}
 	text, err := os.ReadFile(results)
@@ -210,7 +226,14 @@ func readExpressions(path string) (inference.ExpressionFeatures, error) {
 }
 
 func printTrained(app *cli.App, all []*trainResult) error {
-	t := format.NewTable("model", "predicts", "result", ">auc", ">before", ">log_loss", ">before")
+	columns, metrics := []string{"model", "predicts", "result"}, []string{"auc", "log_loss"}
+	if slices.ContainsFunc(all, func(m *trainResult) bool { return m.Model == messages.Ranker && len(m.Evaluation) > 0 }) {
+		metrics = append(metrics, "ndcg")
+	}
+	for _, name := range metrics {
+		columns = append(columns, ">"+name, ">before")
+	}
+	t := format.NewTable(columns...)
 	var reasons []string
 	for _, m := range all {
 		result := "rejected"
@@ -222,7 +245,11 @@ func printTrained(app *cli.App, all []*trainResult) error {
 		case len(m.Evaluation) == 0:
 			result = "not trained"
 		}
-		t.AppendRow([]any{m.Model, formatLabel(m.Label), result, formatMetric(m.Evaluation, "auc"), formatMetric(m.Champion, "auc"), formatMetric(m.Evaluation, "log_loss"), formatMetric(m.Champion, "log_loss")})
+		row := []any{m.Model, formatLabel(m.Label), result}
+		for _, name := range metrics {
+			row = append(row, formatMetric(m.Evaluation, name), formatMetric(m.Champion, name))
+		}
+		t.AppendRow(row)
 		reasons = append(reasons, fmt.Sprintf("%s: %s", m.Model, strings.Join(m.Reasons, "; ")))
 	}
 	if err := app.PrintTable(t); err != nil {
@@ -255,10 +282,17 @@ func downloadChampions(ctx context.Context, c *client.Client, names []string, di
 	return serving, nil
 }
 
+// isTable reports whether a source is an output of 'footfall features': a file, or a folder of parts.
+func isTable(source string) bool {
+	parts, _ := filepath.Glob(filepath.Join(source, "*.parquet"))
+	return strings.HasSuffix(source, ".parquet") || source != "" && len(parts) > 0
+}
+
 // trainingSource returns the path of a features file: --source if it is one, or else a new export
-// in dir, with the features that expressions returns.
-func trainingSource(ctx context.Context, app *cli.App, dir string, f *trainOptions, expressions func() (inference.ExpressionFeatures, error)) (_ string, err error) {
-	if parts, _ := filepath.Glob(filepath.Join(f.source, "*.parquet")); strings.HasSuffix(f.source, ".parquet") || f.source != "" && len(parts) > 0 {
+// in dir, with the features that expressions returns. The export also writes the ranker's rows to
+// candidates, unless that is empty.
+func trainingSource(ctx context.Context, app *cli.App, dir, candidates string, f *trainOptions, expressions func() (inference.ExpressionFeatures, error)) (_ string, err error) {
+	if isTable(f.source) {
 		if f.horizons != (cycle.Settings{}) {
 			return "", cli.Usagef("%s has its periods already: give --cycle-days and --horizon-days to 'footfall features'", f.source)
 		}
@@ -266,7 +300,7 @@ func trainingSource(ctx context.Context, app *cli.App, dir string, f *trainOptio
 	}
 	opts := features.Options{
 		Out: filepath.Join(dir, "features.parquet"), Every: "week", Unit: "week", Part: "0/1",
-		Timezone: f.timezone, Currency: f.currency, Settings: f.horizons,
+		Timezone: f.timezone, Currency: f.currency, Settings: f.horizons, Candidates: candidates, To: f.through,
 	}
 	if err := opts.Validate(); err != nil {
 		return "", err

@@ -20,8 +20,10 @@ columns:
   - {name: avoidable_loss, title: Of it avoidable, type: number}
   - {name: calibration_error, title: Calibration error, type: number}
   - {name: amount_error, title: Error of amounts, type: money}
+  - {name: ndcg, title: NDCG@10, type: number, optional: true}
+  - {name: formula_ndcg, title: Of the formula, type: number, optional: true}
 end_of_day: true
-gauges: {row: model, column: period, values: [auc, auc_error, log_loss, avoidable_loss, calibration_error, amount_error]}
+gauges: {row: model, column: period, values: [auc, auc_error, log_loss, avoidable_loss, calibration_error, amount_error, ndcg, formula_ndcg]}
 */
 
 -- A label ends with its period: the days until its outcomes are known.
@@ -100,11 +102,11 @@ SELECT model, version, max(label_days(label)) AS horizon_days, max(week) AS firs
 -- an unchanged grocer. For few customers it must also be more than chance, which is larger for long
 -- periods: a customer's four weeks then have almost the same outcome. Package learning/monitor warns
 -- of this state.
-CREATE TABLE report_rows AS
+CREATE TABLE score_rows AS
 WITH periods AS (
   SELECT position, model, version, is_amount, period, newest, sum(n) AS size, sum(loss) / sum(n) AS mean_loss FROM bins GROUP BY 1, 2, 3, 4, 5, 6
 )
-SELECT model || ' ' || version AS model, horizon_days, period,
+SELECT position, model || ' ' || version AS model, horizon_days, period,
   $date - 7 * newest - CASE period WHEN 'four weeks' THEN 27 ELSE 6 END AS "from", $date - 7 * newest AS "to",
   CASE
     WHEN is_amount OR period = 'estimate' THEN ''
@@ -116,10 +118,22 @@ SELECT model || ' ' || version AS model, horizon_days, period,
   CASE WHEN NOT is_amount THEN round(mean_loss, 12) END AS log_loss,
   round(avoidable_loss, 12) AS avoidable_loss, round(calibration_error, 12) AS calibration_error,
   CASE WHEN is_amount THEN cents(mean_loss) END AS amount_error
-FROM periods JOIN horizons USING (model, version) LEFT JOIN ranking USING (position) LEFT JOIN calibration USING (position) ORDER BY position;
+FROM periods JOIN horizons USING (model, version) LEFT JOIN ranking USING (position) LEFT JOIN calibration USING (position);
+
+-- The ranker has no stored scores: package learning/ranking measures the newest four weeks with known
+-- outcomes. It is worse if it is below the formula by more than chance.
+CREATE TABLE report_rows AS
+SELECT * EXCLUDE (position) FROM (
+  SELECT * FROM score_rows
+  UNION ALL BY NAME
+  SELECT 'product_ranker ' || version AS model, horizon_days, 'four weeks' AS period, first_day AS "from", last_day AS "to",
+    CASE WHEN ndcg + margin < formula_ndcg THEN 'worse' ELSE 'usual' END AS state,
+    cases AS customers, round(ndcg, 12) AS ndcg, round(formula_ndcg, 12) AS formula_ndcg
+  FROM ranker_quality WHERE last_day + horizon_days <= $date
+) ORDER BY position NULLS LAST, model;
 
 CREATE TABLE report_notes AS
-SELECT 'The report begins with the first scores at the end of a day, and has outcomes when their period has passed.' AS note FROM report_rows HAVING count(*) = 0
+SELECT 'The report begins with the first scores at the end of a day, and has outcomes when their period has passed.' AS note FROM score_rows HAVING count(*) = 0
 UNION ALL
 SELECT model || ' ' || version || ' predicts ' || horizon_days || ' days ahead, so it has no outcomes before ' || ($date - 7 * first_week - 6 + horizon_days) || '.'
 FROM horizons WHERE 7 * first_week < horizon_days ORDER BY note;
