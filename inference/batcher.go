@@ -45,10 +45,10 @@ const (
 // runs no model itself, so it stays responsive while batches run.
 //
 // It starts a batch when a worker is free and either MaxRows rows are queued or the oldest request
-// has waited for MaxDelay. A batch holds whole requests in arrival order, up to MaxRows rows; a
-// larger request forms its own batch, which the worker runs in parts. While all workers are busy,
-// the actor queues one more full batch per worker, so that a worker continues without waiting to be
-// scheduled.
+// has waited for MaxDelay. A request for the ranker ends the wait, because a shopper waits for it. A
+// batch holds whole requests in arrival order, up to MaxRows rows; a larger request forms its own
+// batch, which the worker runs in parts. While all workers are busy, the actor queues one more full
+// batch per worker, so that a worker continues without waiting to be scheduled.
 //
 // A hanging run can't be stopped. So the actor checks the running batches, and answers the requests
 // of a batch whose run exceeds RunTimeout.
@@ -60,6 +60,8 @@ type batcher struct {
 
 	waiting []waitingRequest
 	rows    int
+	// urgent counts the waiting requests for the ranker.
+	urgent int
 	// batchTimerSet is true while the oldest request's timer runs or its message is in flight.
 	batchTimerSet bool
 	stopDue       func()
@@ -97,6 +99,9 @@ func (b *batcher) Receive(ctx actor.Context) {
 		}
 		b.waiting = append(b.waiting, waitingRequest{m, time.Now()})
 		b.rows += m.Rows
+		if m.Model == messages.Ranker {
+			b.urgent++
+		}
 		b.startBatches()
 	case batchDue:
 		b.batchTimerSet = false
@@ -134,7 +139,7 @@ func (b *batcher) Receive(ctx actor.Context) {
 func (b *batcher) startBatches() {
 	d := b.device
 	for len(b.waiting) > 0 && (len(b.running) < d.InFlight || b.rows >= d.MaxRows && len(b.running) < 2*d.InFlight) {
-		if wait := d.MaxDelay - time.Since(b.waiting[0].since); wait > 0 && b.rows < d.MaxRows {
+		if wait := d.MaxDelay - time.Since(b.waiting[0].since); wait > 0 && b.rows < d.MaxRows && b.urgent == 0 {
 			b.scheduleBatch(wait)
 			break
 		}
@@ -185,6 +190,11 @@ func (b *batcher) weight(rows int) int {
 
 // removeWaiting removes the n oldest requests, which have rows rows together.
 func (b *batcher) removeWaiting(n, rows int) {
+	for _, w := range b.waiting[:n] {
+		if w.request.Model == messages.Ranker {
+			b.urgent--
+		}
+	}
 	b.waiting = slices.Delete(b.waiting, 0, n)
 	b.rows -= rows
 }

@@ -50,7 +50,6 @@ func TestRankerScoresNoCustomers(t *testing.T) {
 			require.NoError(t, reply.Err)
 			require.Len(t, reply.Models, models)
 			require.NoError(t, f.Close())
-			f.System.Shutdown()
 		})
 	}
 }
@@ -66,6 +65,7 @@ func TestRankerOnTrial(t *testing.T) {
 			trial := &rollout.Challenger{Version: "2", Mode: mode, Share: .5}
 			f := start(t, dir, &fakeRunner{run: byVersion}, func(c *Config) { c.Plan = rollout.Plan{messages.Ranker: {Champion: "1", Challenger: trial}} })
 			calls, tried := CallScorer{Offer: f.Score, Limit: 16, MaxRows: 16}, uint64(0)
+			began := time.Now()
 			for _, customer := range customers(20) {
 				scores, err := calls.Score(t.Context(), candidates(customer, .25, .5))
 				require.NoError(t, err)
@@ -78,11 +78,11 @@ func TestRankerOnTrial(t *testing.T) {
 				require.Equal(t, version, scores.Version)
 				require.InDeltaSlice(t, want, scores.Values, 1e-6)
 			}
+			require.Equal(t, began, time.Now(), "no call has waited for a batch, by the fake clock")
 			synctest.Wait()
 			require.NotZero(t, tried)
 			require.Equal(t, tried, f.stats.trial(messages.Ranker, trial).Figures().Rows)
 			require.NoError(t, f.Close())
-			f.System.Shutdown()
 		})
 	}
 }

@@ -345,3 +345,31 @@ func TestRemoteExpressionFeatures(t *testing.T) {
 	})
 	require.Equal(t, map[messages.FeatureExpression]float32{champion: 10, canary: 20}, got)
 }
+
+// A server's ranker gets only the requests that name it, and its canary those of its customers.
+func TestRemoteRanker(t *testing.T) {
+	m, width := someModels(), inference.Width(inference.Candidates)
+	for version := 1; version <= 2; version++ {
+		c := contract(messages.Ranker, version, inference.Relevance)
+		c.Inputs = []inference.Input{{Name: inference.Candidates, Shape: []int{-1, width}, Features: inference.Columns(inference.Candidates)}}
+		m.serving = append(m.serving, c)
+	}
+	f := newFleet(t, nil)
+	p := f.at("a", serve(t, m).conn)
+	p.Models = func(context.Context, grpc.ClientConnInterface) ([]Model, error) {
+		return []Model{{Name: "dense"}, {Name: messages.Ranker, Canary: "2", Share: 1}}, nil
+	}
+	f.Set([]Endpoint{p})
+	f.up(t, 1)
+	reply := f.ask(t, rows("", 1))
+	require.True(t, reply.Whole)
+	require.Len(t, reply.Models, 1)
+
+	q := messages.ScoreRequest{Model: messages.Ranker, Rows: 2, Candidates: make([]float32, 2*width), Customers: []uint64{7, 7}}
+	q.Candidates[width] = .5
+	reply = f.ask(t, q)
+	require.Len(t, reply.Models, 2)
+	for i, version := range []string{"1", "2"} {
+		require.Equal(t, []any{version, []float32{0, .5}}, []any{reply.Models[i].Version, reply.Models[i].Values})
+	}
+}

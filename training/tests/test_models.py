@@ -19,6 +19,7 @@ PROMISES = {
     "redemption": [("auc", ">=", 0.83), ("auc_above_lightgbm", ">=", -0.005)],
     "next_order_value": [("absolute_error", "<=", 23.5)],
     "customer_segmentation": [("ari_between_seeds", ">=", 0.8)],
+    "product_ranker": [("ndcg", ">=", 0.229)],
 }
 
 
@@ -49,7 +50,7 @@ def test_scores_match_the_contract(name: str) -> None:
     answers = store.score(MODELS / name / "1", tensors)
     assert answers.dtype == np.float32
     assert len(np.unique(answers)) > 1
-    if contract["outputs"][0]["kind"] == "probability":
+    if contract["outputs"][0]["kind"] in ("probability", "relevance"):
         assert ((answers > 0) & (answers < 1)).all()
     elif contract["outputs"][0]["kind"] == "amount":
         assert (answers >= 0).all()
@@ -96,6 +97,10 @@ def test_customers_who_left_years_ago_stay_away() -> None:
 
 def test_models_are_trained_on_complete_journey() -> None:
     assert all(document(name)["data"]["source"].startswith("completejourney, sha256:") for name in NAMES)
+
+
+def test_the_ranker_has_seen_no_order_of_the_benchmark() -> None:
+    assert document("product_ranker")["data"]["days"][1] + 28 < 281
 
 
 def test_models_are_small() -> None:
