@@ -24,6 +24,7 @@ stages:
       - training/config.yaml: ["source", features]
     outs:
       - build/training/features.parquet
+      - build/training/candidates.parquet
 
   train:
     foreach: ${models}
@@ -31,8 +32,10 @@ stages:
       cmd: .tools/lab/bin/python -m training train ${key}
       deps:
         - build/training/features.parquet
+        - build/training/candidates.parquet
         - training/catalog.py
         - training/networks.py
+        - training/ranking.py
         - training/segments.py
         - training/splits.py
         - training/table.py
@@ -47,6 +50,7 @@ stages:
       cmd: .tools/lab/bin/python -m training evaluate ${key}
       deps:
         - build/training/features.parquet
+        - build/training/candidates.parquet
         - build/training/models/${key}
         - training/gate.py
         - training/measures.py

@@ -112,8 +112,11 @@ func TestExplainRealModels(t *testing.T) {
 func TestExplainShippedModels(t *testing.T) {
 	c := checkoutWith(t, "../../models")
 	features, sequence := aCustomer()
-	require.Len(t, c.Serving(), 6)
+	require.Len(t, c.Serving(), 7)
 	for _, contract := range c.Serving() {
+		if contract.Name == messages.Ranker { // it scores no customers
+			continue
+		}
 		e, err := inference.Explain(t.Context(), contract, features, sequence, c.Infer)
 		if contract.Outputs[0].Kind == inference.SegmentID {
 			require.Error(t, err)

@@ -12,6 +12,7 @@ signature: serve
 # The inputs.
 inputs:
   # features: any features of docs/reference/models.md in any order; or sequence: the last ten shopping days.
+  # The model product_ranker, and no other, has the input candidates instead, and an output of the kind relevance.
   - name: features
     # The key of the input in the signature.
     tensor: features

@@ -17,6 +17,7 @@ import (
 	"footfall/deploy/local"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/replay"
+	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
@@ -26,7 +27,9 @@ const (
 	// returnDays is the number of days after a cut-off in which a customer must come back to count.
 	returnDays = 28
 	// rankerModel is the name of the model that orders the products to buy again.
-	rankerModel = "product_ranker"
+	rankerModel = messages.Ranker
+	// batchDelay is the default of inference.max_delay, in milliseconds.
+	batchDelay = 2
 )
 
 // basket has the products that a customer has bought on a day.
@@ -148,6 +151,8 @@ func (s *Suite) measureNDCG(ctx context.Context, data *datasets.Dataset, baskets
 		row = Row{Group: kind.name, Name: "p50 by gRPC", Value: quantile(r.lists, .5), Unit: "ms", Limit: quantile(r.queries, .5), Against: "ms for a customer query"}
 		if model == "" {
 			row = row.ratioAtMost(3)
+		} else {
+			row = row.atMost(6*row.Limit+batchDelay, fmt.Sprintf("6 of it + %d ms", batchDelay))
 		}
 		s.add(row)
 	}
