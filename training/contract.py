@@ -24,6 +24,8 @@ from training.table import CANDIDATES, SEQUENCE, Table, TableError
 
 SIGNATURE = "serve"
 BINS = 10
+# The ranker has many features, and each bin is two series of metrics on every node.
+CANDIDATE_BINS = 4
 
 
 @dataclass(frozen=True)
@@ -81,7 +83,10 @@ def describe(
         for name, rows in values.items()
         for i, column in enumerate(columns[name])
     }
-    spread = {column: bins(rows) for column, rows in by_column.items()}
+    spread = {
+        column: bins(rows, CANDIDATE_BINS if CANDIDATES in tensors.inputs else BINS)
+        for column, rows in by_column.items()
+    }
     # Explanations compare a customer with the median. The bins lack it if most rows have the largest value.
     baseline = {
         column: _shortest(rows.max()) for column, rows in by_column.items() if (rows == rows.max()).mean() > 0.5
