@@ -79,7 +79,7 @@ func TestContractErrors(t *testing.T) {
 			[]string{"version: 1\n", "version: 0\n", "auc: 0.8285", "auc: .nan", "kind: probability", "kind: price"},
 			[]string{
 				"version: must be a whole number from 1 to 2147483647",
-				`outputs[0].kind: must be probability, segment or amount, not "price"`,
+				`outputs[0].kind: must be probability, segment, amount or relevance, not "price"`,
 				"evaluation.auc: must be a finite number",
 			},
 		},
@@ -89,7 +89,7 @@ func TestContractErrors(t *testing.T) {
 		"bad name":                       {[]string{"name: purchase_prediction", "name: ../etc"}, []string{`name: must be a name of lower-case letters, digits and _, starting with a letter, not "../etc"`}},
 		"bad signature":                  {[]string{"signature: serve", "signature: [a]"}, []string{"signature: must be a string"}},
 		"no inputs":                      {[]string{"inputs:\n", "inputs: []\nx:\n"}, []string{"inputs: must be a list with at least one input", "x: is not a valid key"}},
-		"unknown input":                  {[]string{"- name: features", "- name: history"}, []string{`inputs[0].name: must be features or sequence, not "history"`}},
+		"unknown input":                  {[]string{"- name: features", "- name: history"}, []string{`inputs[0].name: must be features, sequence or candidates, not "history"`}},
 		"rank":                           {[]string{"- name: features", "- name: sequence"}, []string{"inputs[0].shape: [-1 10] has 2 dimensions, sequence has 3"}},
 		"no rows":                        {[]string{"shape: [-1, 10]", "shape: [1, 10]"}, []string{"inputs[0].shape[0]: must be -1, which stands for the rows"}},
 		"zero dimension":                 {[]string{"shape: [-1, 10]", "shape: [-1, 0]"}, []string{"inputs[0].shape[1]: must be a whole number from 1"}},
