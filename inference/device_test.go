@@ -426,7 +426,7 @@ func TestDeviceRefusesRequests(t *testing.T) {
 			"request.rows is 0":  func(r *messages.ScoreRequest) { r.Rows = 0 },
 			"request.rows is -1": func(r *messages.ScoreRequest) { r.Rows = -1 },
 			"request.rows is 33, more than the queue ever holds (32)": func(r *messages.ScoreRequest) { r.Rows = 33 },
-			"request.features has 61 values, where 2 rows have 62":    func(r *messages.ScoreRequest) { r.Features = r.Features[1:] },
+			"request.features has 75 values, where 2 rows have 76":    func(r *messages.ScoreRequest) { r.Features = r.Features[1:] },
 			"request.sequences has 0 values, where 2 rows have 100":   func(r *messages.ScoreRequest) { r.Sequences = nil },
 		} {
 			var a asked

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -148,5 +149,8 @@ func TestRanker(t *testing.T) {
 		require.Len(t, notes, 1)
 		require.Contains(t, notes[0], "The formula ordered the list, because the model product_ranker could not")
 	}
-	require.EqualValues(t, 5, n.metric(t, "footfall_ranker_fallbacks_total"))
+	families, err := n.registry.Gather()
+	require.NoError(t, err)
+	i := slices.IndexFunc(families, func(f *dto.MetricFamily) bool { return f.GetName() == "footfall_ranker_fallbacks_total" })
+	require.EqualValues(t, 5, families[i].GetMetric()[0].GetCounter().GetValue())
 }
