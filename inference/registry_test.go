@@ -107,7 +107,7 @@ func TestRegistryFaults(t *testing.T) {
 	require.ErrorContains(t, models["empty"].Err, "there is no version")
 	require.ErrorContains(t, models["Not a name"].Err, "is not a valid model name")
 	want := map[string]string{
-		"faulty 1":  `outputs[0].kind: must be probability, segment or amount, not "price"`,
+		"faulty 1":  `outputs[0].kind: must be probability, segment, amount or relevance, not "price"`,
 		"faulty 2":  "model.yaml is missing",
 		"faulty 3":  "saved_model.pb is missing",
 		"faulty 4":  `name: is "other", but the folder is "faulty"; version: is 5, but the folder is 4`,

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -151,6 +150,9 @@ func TestRanker(t *testing.T) {
 	}
 	families, err := n.registry.Gather()
 	require.NoError(t, err)
-	i := slices.IndexFunc(families, func(f *dto.MetricFamily) bool { return f.GetName() == "footfall_ranker_fallbacks_total" })
-	require.EqualValues(t, 5, families[i].GetMetric()[0].GetCounter().GetValue())
+	counters := map[string]float64{}
+	for _, f := range families {
+		counters[f.GetName()] = f.GetMetric()[0].GetCounter().GetValue()
+	}
+	require.EqualValues(t, 5, counters["footfall_ranker_fallbacks_total"])
 }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+import os
 from pathlib import Path
 
 import numpy as np
@@ -46,6 +47,7 @@ def test_ndcg_equals_that_of_scikit_learn() -> None:
     assert (ranking.ndcg(rows, LABEL, np.zeros(len(rows))) == ranking.ndcg(rows, LABEL)).all()
 
 
+@pytest.mark.skipif(os.environ.get("FOOTFALL_HEAVY") != "1", reason="it trains: make test-all SUITE=training")
 def test_the_ranker_has_to_beat_the_formula_and_the_serving_version(tmp_path: Path) -> None:
     schedule = {"epochs": 1, "rate": 0.02}
     settings = config.load(changes={"splits.min_customers": 20, "models.product_ranker.schedule": schedule})
