@@ -38,10 +38,10 @@ func Example() *Fake {
 			{GapDays: 1, LogSpend: 2.772588722239781, Departments: 2, DiscountShare: .2},
 		},
 		Scores: []*footfallv1.Score{
-			{Model: "churn_risk", Version: "3", Value: .07, Offset: 41, Time: timestamp(monday.Add(12 * time.Hour))},
+			{Model: "churn_risk", Version: "3", Value: .07, HorizonDays: new(uint32(28)), Offset: 41, Time: timestamp(monday.Add(12 * time.Hour))},
 			{Model: "customer_segmentation", Version: "1", Value: 2, Offset: 41, Time: timestamp(monday.Add(12 * time.Hour))},
-			{Model: "next_order_value", Version: "1", Value: 34.5, Offset: 41, Time: timestamp(monday.Add(12 * time.Hour)), Kind: new("amount")},
-			{Model: "purchase_prediction", Version: "3", Value: .8125, Offset: 41, Time: timestamp(monday.Add(12 * time.Hour))},
+			{Model: "next_order_value", Version: "1", Value: 34.5, HorizonDays: new(uint32(28)), Offset: 41, Time: timestamp(monday.Add(12 * time.Hour)), Kind: new("amount")},
+			{Model: "purchase_prediction", Version: "3", Value: .8125, HorizonDays: new(uint32(7)), Offset: 41, Time: timestamp(monday.Add(12 * time.Hour))},
 		},
 		Lifetime: &footfallv1.Lifetime{
 			Events: 4, Purchases: 2, ShoppingDays: 2, CampaignsReceived: 1, Spend: "25.00", Discount: "3.75", FirstDaySpend: "10.00",

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"footfall/behavior"
+	"footfall/behavior/cycle"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
 	"footfall/inference"
@@ -233,7 +234,7 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 
 	if len(c.GetScores()) > 0 {
 		fmt.Fprintf(app.Out, "\n%s\n", bold("Scores"))
-		t := format.NewTable("model", ">value", "", "version", "time")
+		t := format.NewTable("model", ">value", "", "period", "version", "time")
 		for _, s := range c.GetScores() {
 			shown, drawn := fmt.Sprintf("%.3f", s.GetValue()), ""
 			switch {
@@ -248,7 +249,7 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 			if s.GetComputed() {
 				when = "by today's model"
 			}
-			t.AppendRow(table.Row{s.GetModel(), shown, drawn, s.GetVersion(), when})
+			t.AppendRow(table.Row{s.GetModel(), shown, drawn, formatPeriod(s.GetHorizonDays()), s.GetVersion(), when})
 		}
 		if err := app.PrintTable(t); err != nil {
 			return err
@@ -325,6 +326,14 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 		fmt.Fprintf(app.Out, "%s %s\n", bold("Cart    "), strings.Join(parts, ", "))
 	}
 	return printBusyDays(app, c, currency)
+}
+
+// formatPeriod names the days that a forecast covers; "" for none.
+func formatPeriod(days uint32) string {
+	if days == 0 {
+		return ""
+	}
+	return "next " + cycle.FormatDays(int(days))
 }
 
 // printBusyDays explains a shared ID, and prints its recent days with hundreds of orders.
