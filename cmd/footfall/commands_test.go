@@ -24,6 +24,7 @@ func TestOutput(t *testing.T) {
 	for name, args := range map[string]string{
 		"shards": "cluster shards", "shards-json": "cluster shards -o json",
 		"hot": "cluster shards --hot", "hot-json": "cluster shards --hot --limit 2 -o json",
+		"shop":     "shop",
 		"trackers": "trackers", "trackers-json": "trackers -o json",
 		"models": "models", "models-json": "models -o json",
 		"cluster": "cluster", "cluster-json": "cluster -o json",

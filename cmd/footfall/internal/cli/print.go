@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"strconv"
+	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
@@ -47,6 +49,14 @@ func (a *App) UseColors(w io.Writer) bool {
 
 // PrintHeading prints a title above a section.
 func (a *App) PrintHeading(title string) { fmt.Fprintf(a.Out, "\n%s\n", text.Bold.Sprint(title)) }
+
+// PrintParagraph prints a text in lines that fit the output, and are short enough to read.
+func (a *App) PrintParagraph(paragraph string) {
+	const maxWidth = 100
+	for line := range strings.Lines(text.WrapSoft(paragraph, min(maxWidth, cmp.Or(a.Width(), maxWidth)))) {
+		fmt.Fprintln(a.Out, strings.TrimSpace(line))
+	}
+}
 
 // PrintJSON prints v as indented JSON.
 func (a *App) PrintJSON(v any) error {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/behavior/cycle"
 	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 )
@@ -335,6 +336,15 @@ func (f *Fake) BatchGetCustomers(_ context.Context, r *footfallv1.BatchGetCustom
 // FlushWarehouse implements the gRPC service.
 func (f *Fake) FlushWarehouse(context.Context, *footfallv1.FlushWarehouseRequest) (*footfallv1.FlushWarehouseResponse, error) {
 	return &footfallv1.FlushWarehouseResponse{}, nil
+}
+
+// GetShop implements the gRPC service.
+func (f *Fake) GetShop(context.Context, *footfallv1.GetShopRequest) (*footfallv1.Shop, error) {
+	shop := cycle.Shop{Horizons: cycle.Default, Basis: cycle.Gaps, MedianGap: 6, LongGap: 18}
+	return &footfallv1.Shop{
+		CycleDays: 7, ShortHorizonDays: 7, HorizonDays: 28, Basis: string(shop.Basis), Description: shop.Describe(),
+		OrderValue: "27.00", TopSpend: "2900.00", Currency: "USD", AsOf: "2017-01-02", HistoryDays: 365, Buyers: 2469, RepeatBuyers: 2435,
+	}, nil
 }
 
 // WaitIdle implements the gRPC service.

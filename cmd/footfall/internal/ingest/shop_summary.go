@@ -24,6 +24,8 @@ type ShopSummary struct {
 	// with the highest recent spend.
 	Leaving      uint64   `json:"leaving"`
 	AboutToLeave []leaver `json:"about_to_leave"`
+	// Horizons says which purchase cycle and horizon Footfall has chosen, and why.
+	Horizons string `json:"horizons"`
 }
 
 // leaver is a customer who is about to leave.
@@ -61,6 +63,10 @@ func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSu
 			return err
 		})
 	}
+	var shop *footfallv1.Shop
+	if err == nil {
+		shop, err = c.GetShop(ctx, &footfallv1.GetShopRequest{})
+	}
 	switch status.Code(err) {
 	case codes.OK:
 	case codes.InvalidArgument, codes.PermissionDenied:
@@ -68,7 +74,7 @@ func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSu
 	default:
 		return nil, err
 	}
-	s := &ShopSummary{Leaving: list.GetTotal(), AboutToLeave: []leaver{}}
+	s := &ShopSummary{Leaving: list.GetTotal(), AboutToLeave: []leaver{}, Horizons: shop.GetDescription()}
 	for _, one := range list.GetCustomers() {
 		s.AboutToLeave = append(s.AboutToLeave, leaver{one.GetCustomerId(), one.GetSpend_84(), one.GetSpend(), whyLeaving(one)})
 	}
@@ -86,6 +92,10 @@ func whyLeaving(c *footfallv1.ListedCustomer) string {
 func PrintShop(app *cli.App, s *ShopSummary, currency string) error {
 	if s == nil {
 		return nil
+	}
+	if s.Horizons != "" {
+		app.PrintHeading("How often customers buy")
+		app.PrintParagraph(s.Horizons + " See 'footfall shop'.")
 	}
 	app.PrintHeading("Who is about to leave")
 	if s.Leaving == 0 {

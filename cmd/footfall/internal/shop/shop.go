@@ -2,12 +2,9 @@
 package shop
 
 import (
-	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
 
 	"footfall/client"
@@ -36,16 +33,8 @@ The node's settings forecasts.cycle_days and forecasts.horizon_days override the
 	}
 }
 
-// PrintDescription prints which horizons were chosen, and why.
-func PrintDescription(app *cli.App, description string) {
-	const maxWidth = 100
-	for line := range strings.Lines(text.WrapSoft(description, min(maxWidth, cmp.Or(app.Width(), maxWidth)))) {
-		fmt.Fprintln(app.Out, strings.TrimSpace(line))
-	}
-}
-
 func printShop(app *cli.App, s *footfallv1.Shop) error {
-	PrintDescription(app, s.GetDescription())
+	app.PrintParagraph(s.GetDescription())
 	fmt.Fprintln(app.Out)
 	amount := func(v string) string {
 		if v == "" {

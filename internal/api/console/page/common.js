@@ -172,6 +172,8 @@ export function span(seconds) {
   }
   return seconds < 60 ? 'a moment' : '1 minute';
 }
+// period names a number of days as the node does: 7 days, 4 weeks, 6 months.
+export const period = days => days % 91 === 0 ? plural(days / 91 * 3, 'month') : days > 7 && days % 7 === 0 ? plural(days / 7, 'week') : plural(days, 'day');
 export const ago = time => time ? `${span((Date.now() - new Date(time)) / 1000)} ago` : 'never';
 
 // --- Meters and tables --------------------------------------------------------------------------------------------------

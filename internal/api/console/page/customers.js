@@ -1,6 +1,6 @@
 // Customers: a list by rule, and everything about one customer.
 import {columns} from './charts.js';
-import {ago, call, clock, day, el, link, meter, missing, money, number, path, plural, problem, repeat, share, shop, span, table, title, update, warnings} from './common.js';
+import {ago, call, clock, day, el, link, meter, missing, money, number, path, period, plural, problem, repeat, share, shop, span, table, title, update, warnings} from './common.js';
 import {likes} from './likes.js';
 import {phrase, reasons, reasonsThen, ruleField} from './rule.js';
 
@@ -205,10 +205,10 @@ function memberships(c, titles) {
 }
 
 // forecast shows a score, and the sentences that explain it.
-function forecast({model, value, version, kind}, explanation) {
+function forecast({model, value, version, kind, horizon_days: days}, explanation) {
   const amount = kind === 'amount';
   return el('div', {className: 'forecast'},
-    el('h3', {title: `Version ${version}`}, title(model), el('b', {}, (amount ? money : share)(value))), !amount && meter(value), explained(explanation));
+    el('h3', {title: `Version ${version}`}, title(model) + (days ? `, next ${period(days)}` : ''), el('b', {}, (amount ? money : share)(value))), !amount && meter(value), explained(explanation));
 }
 
 // explained shows the summary of an explanation and its three main reasons.
