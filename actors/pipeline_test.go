@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/actors/committer"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -275,4 +276,37 @@ func TestRulesWithScoresWait(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A request that was built before a model with expression features was loaded is built again.
+func TestRequestsGetNewExpressionFeatures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		scorer := &lastColumnScorer{}
+		n := newTestNode(t, scorer)
+		n.cfg.Features = scorer.features.Load
+		n.start()
+		defer n.stop()
+		n.publish(purchase("ann", "1", day1, "12.00"))
+		<-time.After(time.Second)
+		require.Empty(t, n.askPerson("ann").Scores)
+
+		features, err := expression.CompileFeatures([]messages.FeatureExpression{{Text: "orders.spend()"}})
+		require.NoError(t, err)
+		scorer.features.Store(features)
+		require.NoError(t, n.host.WaitIdle(t.Context(), true))
+		require.Equal(t, float32(12), n.askPerson("ann").Scores[0].Value)
+	})
+}
+
+// lastColumnScorer refuses requests until it has features. Then it returns the last feature of one row.
+type lastColumnScorer struct {
+	features atomic.Pointer[expression.Features]
+}
+
+func (s *lastColumnScorer) Score(r *messages.ScoreRequest) bool {
+	if s.features.Load() == nil {
+		return false
+	}
+	go r.Reply(messages.ScoreReply{Models: []messages.ModelScores{{Model: "own", Version: "1", Values: r.Features[len(r.Features)-1:]}}})
+	return true
 }

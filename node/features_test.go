@@ -77,6 +77,7 @@ func TestExpressionFeaturesAgree(t *testing.T) {
 	require.NoError(t, err)
 	c := testConfig(t.TempDir())
 	c.Roles, c.Shards = config.Roles{config.RoleShards, config.RoleInference}, 2
+	c.WarehouseInterval = 100 * time.Millisecond
 	writeOwnFeaturesModel(t, c.ModelsDir, defined)
 	runner := &recordingRunner{}
 	n := startNode(t, c, withRunner(runner))
@@ -172,8 +173,10 @@ func TestExpressionFeaturesAgree(t *testing.T) {
 	require.Equal(t, served, exportedBy(export.History{
 		Expressions: export.Expressions{Features: features, Catalogue: catalogue.New(products)},
 		Events: func(yield func(*footfallv1.Event, error) bool) {
-			for i := 0; i < len(log) && yield(log[i], nil); i++ {
-				continue
+			for _, ev := range log {
+				if !yield(ev, nil) {
+					return
+				}
 			}
 		},
 	}), "a file")
@@ -182,6 +185,9 @@ func TestExpressionFeaturesAgree(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, served[behavior.FormatDate(first+13)][id], valuesOf(then, defined), "the past state of %s", id)
 	}
+	outcomes, err := n.outcomes(t.Context(), n.serving()[0], "1", first)
+	require.NoError(t, err, "canaries are judged with their features")
+	require.NotEmpty(t, outcomes)
 }
 
 func valuesOf(c *footfallv1.Customer, defined inference.ExpressionFeatures) (values []float32) {
@@ -201,6 +207,8 @@ func writeOwnFeaturesModel(t *testing.T, dir string, defined inference.Expressio
 	for _, f := range defined {
 		names = append(names, f.Name)
 	}
-	changed := strings.NewReplacer("[-1, 10]", fmt.Sprintf("[-1, %d]", len(names)), strings.Join(behavior.FeatureNames[:10], ", "), strings.Join(names, ", ")).Replace(string(text))
+	changed := strings.NewReplacer(
+		"name: out", "name: next_order_7d", "[-1, 10]", fmt.Sprintf("[-1, %d]", len(names)), strings.Join(behavior.FeatureNames[:10], ", "), strings.Join(names, ", "),
+	).Replace(string(text))
 	require.NoError(t, os.WriteFile(path, []byte(changed), 0o600))
 }
