@@ -15,8 +15,8 @@ import (
 	"footfall/messages/footfallv1"
 )
 
-// TestAddAFeature follows add-a-feature.md with the built programs, in a shop whose customers buy in
-// the weeks after they have opened e-mails. Then it changes the feature, and trains again.
+// TestAddAFeature follows add-a-feature.md with the built programs, in a shop whose customers buy
+// in the weeks after they have opened e-mails. Then it changes the feature, and trains again.
 func TestAddAFeature(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	page, checkout, bin := read(t, "guides/add-a-feature.md"), local.Checkout(t), binDir(t)
@@ -79,8 +79,8 @@ func eventLine(customer string, at time.Time, kind string) string {
 }
 
 // writeShopWithOpens writes a year of orders and opened e-mails. Customers switch between phases of
-// interest, in which they open e-mails, and of none. They buy every few days from the fifth week of a
-// phase until four weeks after it.
+// interest, in which they open e-mails, and of none. They buy every few days from the fifth week of
+// a phase until four weeks after it.
 func writeShopWithOpens(t *testing.T) {
 	t.Helper()
 	const days, lag, order = 364, 28, `"purchase":{"lines":[{"product_id":"tea","amount":"12"}]}`

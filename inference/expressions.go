@@ -20,7 +20,8 @@ const (
 	maxExpressions = 256
 )
 
-// ExpressionFeature is a feature that a user has defined by an expression: see [expression.Feature].
+// ExpressionFeature is a feature that a user has defined by an expression: see
+// [expression.Feature].
 type ExpressionFeature struct {
 	Name       string `yaml:"-" json:"-"`
 	Expression string `yaml:"expression" json:"expression"`
@@ -35,8 +36,8 @@ func (f *ExpressionFeature) Key() messages.FeatureExpression {
 	return messages.FeatureExpression{Text: f.Expression, Missing: f.Missing}
 }
 
-// ExpressionFeatures is a list of features. In YAML it maps each name to a definition, or just to an
-// expression.
+// ExpressionFeatures is a list of features. In YAML it maps each name to a definition, or just to
+// an expression.
 type ExpressionFeatures []ExpressionFeature
 
 // UnmarshalYAML implements [yaml.Unmarshaler] for YAML that satisfies the schema.

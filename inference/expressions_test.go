@@ -38,7 +38,8 @@ func TestParseExpressionFeatures(t *testing.T) {
 	}
 }
 
-// withOwnFeature returns replacements that make the example read an expression as its first feature.
+// withOwnFeature returns replacements that make the example read an expression as its first
+// feature.
 func withOwnFeature(expression string) []string {
 	return []string{
 		"      - recency_days\n", "      - own\n", "\n  recency_days:\n    edges", "\n  own:\n    edges",

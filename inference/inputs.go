@@ -14,7 +14,7 @@ import (
 // that were trained on the same rows have the same edges and share one.
 type inputCounter struct {
 	input string
-	// column is the index of the values in a row, unless they are those of expression.
+	// column is the index of the values in a row, or -1 if expression identifies them.
 	column     int
 	expression messages.FeatureExpression
 	edges      []float32
@@ -77,7 +77,8 @@ func key(v float32) int32 {
 	return b ^ b>>31&math.MaxInt32
 }
 
-// count adds the rows of a request, each weight times, to the counters of the models that it asks for.
+// count adds the rows of a request, each weight times, to the counters of the models that it asks
+// for.
 func (c *inputCounter) count(r *messages.ScoreRequest, weight int) {
 	model, column, width := r.Model, c.column, RowWidth(r, c.input)
 	if i := slices.Index(r.Expressions, c.expression); i >= 0 {

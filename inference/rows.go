@@ -25,7 +25,8 @@ func Columns(input string) []string {
 	}
 }
 
-// Width returns the number of values of an input in a row of a customer, without expression features.
+// Width returns the number of values of an input in a row of a customer, without expression
+// features.
 func Width(input string) int {
 	if input == Sequence {
 		return SequenceDays * len(behavior.SequenceNames)
@@ -118,8 +119,8 @@ func (p *Picker) Pick(to []float32, r *messages.ScoreRequest, first, end int) []
 	return to
 }
 
-// Place is the inverse of Pick: it expands a model's features to the full customer rows of a request,
-// with 0 for the other features.
+// Place is the inverse of Pick: it expands a model's features to the full customer rows of a
+// request, with 0 for the other features.
 func (p *Picker) Place(r *messages.ScoreRequest, values []float32) {
 	r.Expressions = p.expressions
 	n, width := len(p.columns), RowWidth(r, Features)
@@ -130,7 +131,7 @@ func (p *Picker) Place(r *messages.ScoreRequest, values []float32) {
 }
 
 // OwnRow returns the features of a request's first row with exactly the contract's expressions, as
-// [Explain] takes them. The error is that of [Picker.Check].
+// [Explain] takes them. The error comes from [Picker.Check].
 func (c *Contract) OwnRow(r *messages.ScoreRequest) ([]float32, error) {
 	p := &Picker{expressions: c.Expressions.Keys()}
 	for column := range Width(Features) + len(p.expressions) {

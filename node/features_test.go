@@ -67,9 +67,9 @@ func (r *recordingRunner) rowOf(score *footfallv1.Score) []float32 {
 	return r.rows[int(score.GetValue())]
 }
 
-// TestExpressionFeaturesAgree records the inputs that a serving model gets at the end of several weeks.
-// Afterwards, exports of the warehouse and of a file, and the past states of the API, have the same
-// values, although they know all later events.
+// TestExpressionFeaturesAgree records the inputs that a serving model gets at the end of several
+// weeks. Afterwards, exports of the warehouse and of a file, and the past states of the API, have
+// the same values, although they know all later events.
 func TestExpressionFeaturesAgree(t *testing.T) {
 	defined, err := inference.ParseExpressionFeatures([]byte("features:" + ownFeatures))
 	require.NoError(t, err)

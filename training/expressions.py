@@ -32,7 +32,7 @@ def write_needed(config: Config, champions: Iterable[Path], work: Path) -> Path:
     """Writes the features to export, for ``footfall features --config``, and returns the file.
 
     A new version is compared with the serving one on the same rows. So beside the configured features, the export needs
-    those of serving versions that the configuration has changed or dropped.
+    the features of serving versions that the configuration has changed or dropped.
 
     Args:
         config: the configuration.

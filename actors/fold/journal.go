@@ -29,8 +29,8 @@ type JournalEntry struct {
 // Add adds an entry of an ID. Entries may be added in any order.
 func (j Journal) Add(id string, e JournalEntry) { j[id] = append(j[id], e) }
 
-// Take removes the entries of an ID, and appends the ones since its last erasure in the order of the
-// log. Before each merge it puts the entries of the merged ID.
+// Take removes the entries of an ID, and appends the ones since its last erasure in the order of
+// the log. Before each merge it puts the entries of the merged ID.
 func (j Journal) Take(to []JournalEntry, id string) []JournalEntry {
 	own := j[id]
 	delete(j, id)
@@ -52,8 +52,8 @@ func (j Journal) Take(to []JournalEntry, id string) []JournalEntry {
 	return to
 }
 
-// ByPerson empties the journal, and returns the [LastVersions] of each person's events. person returns
-// the key for the ID of a record, or false to leave it out.
+// ByPerson empties the journal, and returns the [LastVersions] of each person's events. person
+// returns the key for the ID of a record, or false to leave it out.
 func (j Journal) ByPerson(person func(id string) (key string, ok bool)) map[string][]*footfallv1.Event {
 	out := map[string][]*footfallv1.Event{}
 	for _, id := range slices.Sorted(maps.Keys(j)) { // the ID of a record sorts before the customer IDs that were merged into it
@@ -70,9 +70,9 @@ func Revises(ev *footfallv1.Event) bool {
 	return ev.GetVoid() != nil || ev.GetRetract() != nil || ev.GetErase() != nil || ev.GetIdentify() != nil
 }
 
-// LastVersions returns the views, cart changes, updates and custom events that are dated up to a time,
-// in order of time. Of each it returns the last version that the fold has applied, unless a void or a
-// retract was applied later.
+// LastVersions returns the views, cart changes, updates and custom events that are dated up to a
+// time, in order of time. Of each it returns the last version that the fold has applied, unless a
+// void or a retract was applied later.
 func LastVersions(all []JournalEntry, until int64) []*footfallv1.Event {
 	type key struct{ kind, id, source string }
 	last := map[key]*footfallv1.Event{}

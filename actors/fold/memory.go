@@ -36,8 +36,8 @@ func NewMemory(loc *time.Location, currency string) (*Memory, error) {
 }
 
 // KeepJournal returns a journal that receives the events for which keep is true, and those that
-// revise them. customNames are the names of the custom events among them. The events must not change
-// after Apply. It must be called before the first event.
+// revise them. customNames are the names of the custom events among them. The events must not
+// change after Apply. It must be called before the first event.
 func (m *Memory) KeepJournal(customNames []string, keep func(*footfallv1.Event) bool) (Journal, error) {
 	rules := proto.CloneOf(m.replay.Fold.rules)
 	rules.CustomNames = customNames

@@ -250,8 +250,8 @@ func (r *Remotes) beginCall() bool {
 	return true
 }
 
-// Expressions returns the expression features that the servers' models read, with repeats. It knows
-// those of a model version from the first request for it on.
+// Expressions returns the expression features that the servers' models read, with repeats. It learns
+// a version's features with the first request for it.
 func (r *Remotes) Expressions() (all []messages.FeatureExpression) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

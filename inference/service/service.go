@@ -296,8 +296,8 @@ func (s *Service) Serving() (all []*inference.Contract) {
 	return all
 }
 
-// Features returns the expression features that rows need for the serving versions, here or on remote
-// devices; nil if there are none. The pointer stays the same as long as they do.
+// Features returns the expression features that rows need for the serving versions, here or on
+// remote devices; nil if there are none. The pointer stays the same as long as they do.
 func (s *Service) Features() *expression.Features {
 	needed := append(inference.ExpressionsOf(s.Serving()...), s.remote.Expressions()...)
 	slices.SortFunc(needed, func(a, b messages.FeatureExpression) int {
@@ -312,9 +312,9 @@ func (s *Service) Features() *expression.Features {
 	return compiled
 }
 
-// Explain returns how much each feature contributes to a customer's score of a model, given a request
-// with the customer's row. It explains the row's version, such as a canary, if that serves, and else
-// the champion.
+// Explain returns how much each feature contributes to a customer's score of a model, given a
+// request with the customer's row. It explains the row's version, such as a canary, if that serves,
+// and else the champion.
 func (s *Service) Explain(ctx context.Context, model string, row *messages.ScoreRequest) (*inference.Explanation, error) {
 	explain := func(c *inference.Contract) (*inference.Explanation, error) {
 		features, err := c.OwnRow(row)

@@ -51,8 +51,8 @@ func (s *Customers) evaluateFeatures(a *actors.Answer, at int64) (list []message
 	return features.List(), values
 }
 
-// addExpressionFeatures adds the expression features to the features of c. If serving versions define
-// a name differently, the first one in the order of [Models.Serving] applies.
+// addExpressionFeatures adds the expression features to the features of c. If serving versions
+// define a name differently, the first one in the order of [Models.Serving] applies.
 func (s *Customers) addExpressionFeatures(c *footfallv1.Customer, a *actors.Answer, at int64) {
 	list, values := s.evaluateFeatures(a, at)
 	if len(list) == 0 {

@@ -25,8 +25,8 @@ const (
 )
 
 // Feature compiles an expression that is an input of a model: a number, a duration in days, or a
-// condition as 1 or 0. It may only read values that an export can compute for a past day. Errors are
-// *Error.
+// condition as 1 or 0. It may only read values that an export can compute for a past day. Errors
+// are *Error.
 func Feature(source string) (*Expression, error) {
 	c, err := compile(source, AnyModel)
 	if err != nil {
@@ -94,7 +94,7 @@ type Features struct {
 }
 
 // eventKinds maps the beginning of a variable's name to the kind of the events that it depends on,
-// apart from those of [behavior.History.Past].
+// unless [behavior.History.Past] has them.
 var eventKinds = map[string]string{
 	"attributes.": "profile", "consent(": "consent",
 	"page_views": "page_view", "since(page_view)": "page_view",
@@ -102,7 +102,7 @@ var eventKinds = map[string]string{
 	"cart_removes": "cart_remove", "since(cart_remove)": "cart_remove",
 }
 
-// CompileFeatures compiles a list of features; an empty one gives nil. Errors are those of [Feature].
+// CompileFeatures compiles a list of features; an empty one gives nil. Errors come from [Feature].
 func CompileFeatures(list []messages.FeatureExpression) (*Features, error) {
 	if len(list) == 0 {
 		return nil, nil //nolint:nilnil // nil is valid

@@ -76,7 +76,8 @@ func (p *Past) Catalogue(ctx context.Context) (*catalogue.Catalogue, error) {
 	return catalogue.New(products), nil
 }
 
-// readJournal returns the events that the features read, of this part's customers under all their IDs.
+// readJournal returns the events that the features read, of this part's customers under all their
+// IDs.
 func (p *Past) readJournal(ctx context.Context, features *expression.Features) (map[string][]*footfallv1.Event, error) {
 	var (
 		journal = fold.Journal{}
@@ -104,12 +105,13 @@ func (p *Past) readJournal(ctx context.Context, features *expression.Features) (
 	return journal.ByPerson(func(id string) (string, bool) { return p.visibleID(id), p.has(id) }), cmp.Or(err, invalid)
 }
 
-// maxLeakyShare is the share of the customers up to which checkImportedSettings tolerates a setting.
+// maxLeakyShare is the share of the customers up to which checkImportedSettings tolerates a
+// setting.
 const maxLeakyShare = .05
 
 // checkImportedSettings refuses features that would give the labels away. An import of orders dates
-// each attribute and consent by the customer's last order, so in past rows a customer has one exactly
-// if no further order follows.
+// each attribute and consent by the customer's last order, so in past rows a customer has one
+// exactly if no further order follows.
 func checkImportedSettings(known *datasets.Folded, features *expression.Features) error {
 	leaky := map[string]int{}
 	for id, events := range known.Events {
@@ -134,7 +136,8 @@ func checkImportedSettings(known *datasets.Folded, features *expression.Features
 	return nil
 }
 
-// isAtRepeatOrder reports whether an event has the time of an order that is not the customer's first.
+// isAtRepeatOrder reports whether an event has the time of an order that is not the customer's
+// first.
 func isAtRepeatOrder(h behavior.History, ev *footfallv1.Event) bool {
 	if len(h.Record) == 0 {
 		return false

@@ -29,8 +29,8 @@ const groupRows = 1 << 16
 
 // NewParquet returns a writer for Parquet, compressed with Zstandard. The metadata
 // footfall.features and footfall.groups have the names of the features and of their groups in
-// order, with commas between them. footfall.expressions has the definitions of the expression features
-// as JSON.
+// order, with commas between them. footfall.expressions has the definitions of the expression
+// features as JSON.
 func NewParquet(w io.Writer, c Columns, metadata ...Metadata) Writer {
 	columns := c.list()
 	var names, groups []string

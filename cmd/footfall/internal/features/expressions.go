@@ -13,8 +13,8 @@ import (
 	"footfall/internal/warehouse/export"
 )
 
-// FindCheckout returns the working directory or the parent of this binary's folder, whichever has the
-// Python package training; "" if neither has it.
+// FindCheckout returns the working directory or the parent of this binary's folder, whichever has
+// the Python package training; "" if neither has it.
 func FindCheckout() string {
 	roots := []string{"."}
 	if self, err := os.Executable(); err == nil {

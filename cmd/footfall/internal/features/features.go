@@ -249,7 +249,7 @@ func ExportNode(ctx context.Context, app *cli.App, c *client.Client, f *Options)
 	if shop.GetBasis() != string(cycle.NoOrders) {
 		f.horizons = cycle.Horizons{Cycle: int(shop.GetCycleDays()), Long: int(shop.GetHorizonDays())}
 	}
-	// Whoever adds a feature has often just sent its events. A token that may only read gets the
+	// A user who adds a feature has often just sent its events. A token that may only read gets the
 	// files as they are.
 	if len(f.Expressions) > 0 {
 		if _, err := c.FlushWarehouse(ctx, &footfallv1.FlushWarehouseRequest{Wait: true}); err != nil && status.Code(err) != codes.PermissionDenied {
