@@ -85,11 +85,11 @@ func TestProducts(t *testing.T) {
 	}
 	_, err = first.Publish(t.Context(), &footfallv1.EventBatch{Events: events})
 	require.NoError(t, err)
-	_, err = first.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{Scored: true})
-	require.NoError(t, err)
-	for i := range customers {
-		list, err := first.Recommend(t.Context(), &footfallv1.RecommendRequest{CustomerId: customer(i), New: true, Limit: 100})
-		require.NoError(t, err)
-		require.Len(t, list.GetProducts(), customers-1)
-	}
+	require.EventuallyWithT(t, func(ct *assert.CollectT) {
+		for i := range customers {
+			list, err := first.Recommend(t.Context(), &footfallv1.RecommendRequest{CustomerId: customer(i), New: true, Limit: 100})
+			require.NoError(ct, err)
+			require.Len(ct, list.GetProducts(), customers-1)
+		}
+	}, waitTimeout, 100*time.Millisecond)
 }
