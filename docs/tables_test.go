@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/actors/audiences"
-	"footfall/behavior/cycle"
 	"footfall/behavior"
+	"footfall/behavior/cycle"
 	"footfall/inference"
 	"footfall/messages/footfallv1"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 

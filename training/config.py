@@ -108,7 +108,7 @@ class Splits(_Section):
     Attributes:
         through: the last day of the history to use, to train as of a past day; by default all of it.
         test_weeks: number of the newest weeks with known outcomes on which models are compared; for periods of
-            more than 28 days, at least those of one period.
+            more than 28 days, at least the weeks of one period.
         min_customers: minimum number of training customers.
         min_outcomes: minimum number of positive and of negative rows, in the training and the test set.
     """

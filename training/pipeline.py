@@ -95,7 +95,7 @@ def features(config: Config, work: Path, champions: Iterable[Path] = (), models:
 
 
 def rows_of(config: Config, model: Model, rows: Table, work: Path) -> Table:
-    """Returns the rows that a model learns from: the candidates for the ranker, else those of :func:`features`.
+    """Returns the rows that a model learns from: the candidates for the ranker, else the rows of :func:`features`.
 
     Raises:
         TableError: if there are no candidates to learn from.

@@ -44,7 +44,7 @@ func (c *Case) NDCG(scores []float32) float64 {
 // RankerQuality compares a version of the ranker with the formula on the same cases.
 type RankerQuality struct {
 	Version string `json:"version"`
-	// Horizon is that of the [Backtest]. From and To are the first and last day of its weeks.
+	// Horizon is the [Backtest]'s. From and To are the first and last day of its weeks.
 	Horizon int32 `json:"horizon"`
 	From    int32 `json:"from"`
 	To      int32 `json:"to"`
@@ -111,7 +111,7 @@ func (b *Backtest) Cases(day int32, maxRows int) iter.Seq[Case] {
 	}
 }
 
-// split returns a customer's purchases up to a day, and those of the next shopping day within the
+// split returns a customer's purchases up to a day, and the purchases of the next shopping day within the
 // horizon.
 func (b *Backtest) split(own []productstats.Purchase, day int32) (past, next []productstats.Purchase) {
 	countThrough := func(day int32) int {

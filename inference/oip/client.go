@@ -153,7 +153,7 @@ func (c *Client) model(ctx context.Context, name, version string) (*metadata, er
 		}
 	}
 	if names := meta.GetProperties()[inference.Candidates]; names != "" && names != strings.Join(inference.Columns(inference.Candidates), ",") {
-		return nil, &ServerError{name, "its candidates have other features than those of this version of Footfall"}
+		return nil, &ServerError{name, "its candidates have other features than this version of Footfall sends"}
 	}
 	defined, err := expressionsOf(features, meta.GetProperties())
 	if err != nil {

@@ -346,7 +346,7 @@ func TestRemoteExpressionFeatures(t *testing.T) {
 	require.Equal(t, map[messages.FeatureExpression]float32{champion: 10, canary: 20}, got)
 }
 
-// A server's ranker gets only the requests that name it, and its canary those of its customers.
+// A server's ranker gets only the requests that name it, and its canary only its own customers.
 func TestRemoteRanker(t *testing.T) {
 	m, width := someModels(), inference.Width(inference.Candidates)
 	for version := 1; version <= 2; version++ {

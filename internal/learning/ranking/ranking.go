@@ -48,7 +48,7 @@ const (
 	interval = 5 * time.Second
 	// retryBackoff is the wait after a failure, because an attempt may read many customers.
 	retryBackoff = time.Minute
-	// weeks is the number of Sundays that are measured, and dayRows the candidates of each: those of
+	// weeks is the number of Sundays that are measured, and dayRows the candidates of each, from
 	// a thousand customers or more.
 	weeks, dayRows = 4, 64_000
 	// batchRows is the number of rows from which a request is sent.

@@ -28,7 +28,7 @@ _CUSTOMER_COLUMNS = {
 
 
 def of_rows(rows: Sequence[JSON], columns: Mapping[str, str]) -> pd.DataFrame:
-    """Returns some columns of rows. The types are those of reports, and time, flag and list."""
+    """Returns some columns of rows. The types are the reports' types, and time, flag and list."""
     return pd.DataFrame({name: _column([row.get(name) for row in rows], kind) for name, kind in columns.items()})
 
 
@@ -92,7 +92,7 @@ def of_query(connection: duckdb.DuckDBPyConnection, query: str, parameters: obje
         return pd.DataFrame()
     table = result.to_arrow_table()
     for i, field in enumerate(table.schema):
-        # Sums are decimals of 38 digits, also those of integers. Arrow cannot calculate with so many.
+        # Sums are decimals of 38 digits, also sums of integers. Arrow cannot calculate with so many.
         if pa.types.is_decimal(field.type) and field.type.precision > _MONEY.precision:
             narrow = pa.decimal128(_MONEY.precision, field.type.scale) if field.type.scale else pa.int64()
             with contextlib.suppress(pa.ArrowInvalid):  # the values need the digits
