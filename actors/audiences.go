@@ -76,9 +76,9 @@ func (h *Host) AudiencesAt(a *Answer, at int64) (out []audiences.Member) {
 	if set == nil {
 		return nil
 	}
-	source := expression.Source{ID: a.CustomerID, History: a.History(), Calendar: a.Calendar, At: at, Gaps: h.gaps.Load(), Shop: set.Shop(), Catalogue: set.Catalogue()}
+	source := expression.Source{ID: a.CustomerID, History: a.History(), Calendar: a.Calendar, At: at, Shop: set.Shop(), Catalogue: set.Catalogue()}
 	for _, s := range a.Scores {
-		source.AddScore(s.Model, s.Value, h.segmentNames(s.Model, s.Version))
+		source.AddScore(s.Model, s.Value, s.Time, h.meaning(s.Model, s.Version))
 	}
 	var facts expression.Facts
 	facts.Load(set.Needs(), &source)

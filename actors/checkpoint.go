@@ -140,7 +140,7 @@ func (c *checkpointer) isDue(now time.Time, requested bool) bool {
 	return c.schedule.IsDue(now, limiter.Backlog{
 		Work: s.fold.Processed() + d.lastApplied, Customers: len(c.changed), Standalone: s.notify == nil, Overloaded: s.host.overload.Active(),
 		Awaited:   len(c.deadLetters) > 0 || s.fold.AfterErase > c.saved.Next || s.fold.LastTick != c.savedDay || !c.retryAt.IsZero(),
-		Importing: d.imports.Comparisons > 0 || d.comparison.running && d.comparison.cause == audiences.Import,
+		Importing: d.imports.Large || d.comparison.running && d.comparison.cause == audiences.Import,
 	})
 }
 

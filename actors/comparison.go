@@ -6,20 +6,15 @@ import (
 	"time"
 
 	"footfall/actors/audiences"
-	"footfall/actors/audiences/expression"
 	"footfall/actors/fold"
 	"footfall/actors/residents"
 	"footfall/actors/resync"
 	"footfall/messages"
-	"footfall/messages/footfallv1"
 )
 
 // comparison evaluates the audiences for all customers: after rules have changed, at the end of a
 // day if a rule depends on the day, and if the previous owner did not list the changed customers.
 // Residents come first, then passivated customers, which are loaded only if a membership changes.
-//
-// It also counts the gaps between shopping days, from which rules estimate how likely a customer is
-// to return.
 type comparison struct {
 	sweep
 	// cause is the default cause of the comparison's transitions.
@@ -41,12 +36,8 @@ type comparison struct {
 	// Compared.
 	counting bool
 
-	// gaps and customers are the counts of the running comparison, lastGaps and lastCustomers the
-	// counts of the previous one.
-	gaps          *expression.Gaps
-	customers     uint64
-	lastGaps      *expression.Gaps
-	lastCustomers uint64
+	// customers counts the customers of the running comparison, lastCustomers those of the previous one.
+	customers, lastCustomers uint64
 }
 
 // passed reports whether the scan of the store has passed an ID.
@@ -62,8 +53,8 @@ func (d *decisions) onDayEnded() {
 // startComparison starts a comparison at the first slot.
 func (d *decisions) startComparison(cause audiences.Cause) {
 	d.comparison = comparison{
-		sweep: sweep{running: true, run: d.comparison.run + 1}, cause: cause, rewriteDue: d.rewriteDue, gaps: new(expression.Gaps),
-		counting: d.comparison.counting, lastGaps: d.comparison.lastGaps, lastCustomers: d.comparison.lastCustomers,
+		sweep: sweep{running: true, run: d.comparison.run + 1}, cause: cause, rewriteDue: d.rewriteDue,
+		counting: d.comparison.counting, lastCustomers: d.comparison.lastCustomers,
 		repeats: d.resync.Phase == resync.Deciding,
 	}
 	if d.rulesOnly {
@@ -83,15 +74,13 @@ func (d *decisions) startComparison(cause audiences.Cause) {
 // startComparisonIfNeeded starts a comparison if one was requested and none is running.
 func (d *decisions) startComparisonIfNeeded() {
 	afterImport := d.imports.Advance(d.now, !d.comparison.running, d.shard.isAwaited())
-	switch {
-	case d.comparison.running:
+	if d.comparison.running {
 		return
-	case afterImport:
+	}
+	if afterImport {
 		// The cause is the import even if midnight has passed since. Otherwise destinations would
 		// receive every imported customer.
 		d.rewriteDue, d.rulesOnly, d.missed = true, false, audiences.Import
-	case d.imports.Comparisons == 0 && d.set.Daily() && d.shard.residents.Customers > 2*d.comparison.lastCustomers+minGapCustomers: // the gaps of the first few customers are not representative
-		d.requestComparison(audiences.Import)
 	}
 	if d.missed != audiences.NoCause {
 		d.startComparison(d.missed)
@@ -122,14 +111,6 @@ func (d *decisions) continueComparison(began time.Time) (finished bool) {
 	return true
 }
 
-// minGapCustomers is the number of customers above which a shard first counts their gaps.
-const minGapCustomers = 32
-
-// onlyCounts reports whether the running comparison only counts the gaps for a later one.
-func (d *decisions) onlyCounts() bool {
-	return d.imports.Comparisons > 0 || d.resync.Phase == resync.Counting
-}
-
 func (d *decisions) compare(slot uint32) {
 	r, p := d.shard.residents, &d.comparison
 	if !r.InUse(slot) {
@@ -137,7 +118,7 @@ func (d *decisions) compare(slot uint32) {
 	}
 	c := r.At(slot)
 	if fold.IsCustomer(bytesString(c.ID()), c.Record()) {
-		d.countGaps(c.Value())
+		p.customers++
 	} else if c.MembershipsLen() == 0 {
 		c.Set(residents.Compared)
 		return
@@ -145,7 +126,7 @@ func (d *decisions) compare(slot uint32) {
 	if c.Has(residents.Compared) {
 		return
 	}
-	if d.onlyCounts() {
+	if d.imports.Large { // the comparison after the import decides the customer
 		c.Set(residents.Compared)
 		return
 	}
@@ -157,12 +138,6 @@ func (d *decisions) compare(slot uint32) {
 	} else {
 		d.decide(slot, p.cause)
 	}
-}
-
-func (d *decisions) countGaps(v fold.Value) {
-	f := d.shard.fold
-	d.comparison.customers++
-	d.comparison.gaps.Add(v.Record, f.Calendar.Day(f.AsOf(v.Record.LastEvent(), d.shard.host.cfg.Now().UnixMilli())))
 }
 
 // needsScan reports whether the comparison waits for customers that are not resident.
@@ -190,8 +165,7 @@ func (d *decisions) compareStored(found messages.CustomerRecord) bool {
 	if !fold.IsCustomer(found.ID, v.Record) && len(v.Memberships) == 0 {
 		return true
 	}
-	d.countGaps(v)
-	if d.onlyCounts() {
+	if p.customers++; d.imports.Large {
 		return true
 	}
 	rules := cmp.Or(p.rules, d.set)
@@ -227,20 +201,13 @@ func (d *decisions) finishComparison() {
 	if d.lastApplied < p.last {
 		return
 	}
-	if !d.onlyCounts() {
+	if !d.imports.Large {
 		if d.markRulesCompared(); p.repeats {
 			d.endResync()
 		}
 	}
-	p.lastGaps, p.lastCustomers = p.gaps, p.customers
-	s.host.gaps.Set(s.id, p.lastGaps)
-	d.imports.Compared(d.now)
-	*p = comparison{
-		sweep: sweep{run: p.run}, lastGaps: p.lastGaps, lastCustomers: p.lastCustomers, counting: p.counting && d.onlyCounts(),
-	}
-	if d.resync.Phase == resync.Counting {
-		d.resync.Phase = resync.Scoring
-	}
+	d.imports.Compared()
+	*p = comparison{sweep: sweep{run: p.run}, lastCustomers: p.customers, counting: p.counting && d.imports.Large}
 	d.publishSizes()
 }
 
@@ -252,27 +219,5 @@ func (d *decisions) markRulesCompared() {
 			delete(d.audiences, key)
 			d.shard.host.cfg.Metrics.deleteAudience(a.name)
 		}
-	}
-}
-
-// save stores the state of the comparison in a checkpoint.
-func (p *comparison) save(m *footfallv1.CheckpointMeta) {
-	m.CountMembers, m.GapsCustomers = p.counting, p.lastCustomers
-	if p.lastGaps == nil {
-		return
-	}
-	n := len(p.lastGaps)
-	for n > 0 && p.lastGaps[n-1] == 0 {
-		n--
-	}
-	m.Gaps = slices.Clone(p.lastGaps[:n])
-}
-
-func (p *comparison) restore(s *shard, m *footfallv1.CheckpointMeta) {
-	p.counting, p.lastCustomers = m.GetCountMembers(), m.GetGapsCustomers()
-	if len(m.GetGaps()) > 0 {
-		p.lastGaps = &expression.Gaps{}
-		copy(p.lastGaps[:], m.GetGaps())
-		s.host.gaps.Set(s.id, p.lastGaps)
 	}
 }

@@ -95,9 +95,11 @@ type decisions struct {
 	facts   expression.Facts
 	source  expression.Source
 	changes []audiences.Change
-	// meanings caches the segment names by model number, as of meaningsAt.
-	meanings   []map[int]string
-	meaningsAt uint32
+	// meanings caches the meanings of scores by model number, as of meaningsAt. churnServes is set if
+	// one of these models gives return_probability.
+	meanings    []expression.Meaning
+	meaningsAt  uint32
+	churnServes bool
 }
 
 type decidedTransition struct {
@@ -192,8 +194,9 @@ func (d *decisions) onScored(slot uint32) {
 	if d.disabled() || c.Has(residents.Unscored) || !fold.IsPerson(bytesString(c.ID()), c.Record()) {
 		return
 	}
+	d.refreshMeanings()
 	cause := c.Cause()
-	if d.imports.Comparisons == 0 { // else all are decided after the import
+	if !d.imports.Large { // else all are decided after the import
 		cause = max(cause, c.PreviousCause(), d.imports.ScoreCause())
 	}
 	if !c.Has(residents.Deciding) {
@@ -210,12 +213,7 @@ func (d *decisions) onScored(slot uint32) {
 
 // canDecide reports whether customers can be decided now.
 func (d *decisions) canDecide() bool {
-	return d.canCompare() && !d.held()
-}
-
-// canCompare reports whether a comparison of all customers can go on now.
-func (d *decisions) canCompare() bool {
-	return d.shard.state == messages.ShardActive && !d.disabled() && !d.full() && (!d.held() || d.resync.Phase == resync.Counting)
+	return d.shard.state == messages.ShardActive && !d.disabled() && !d.full() && !d.held()
 }
 
 // step decides customers for one time slice, reads due customers and commits transitions.
@@ -223,10 +221,11 @@ func (d *decisions) step() {
 	s := d.shard
 	began := s.host.cfg.Now()
 	d.now = s.termMillis(began)
+	d.refreshMeanings()
 	d.imports.NoteScoring(s.pipeline.sweep.missed || s.pipeline.sweep.searching, d.scored == nil || s.pipeline.bulkIdle())
 	d.noteDecided(began)
 	d.advanceResync(began)
-	if !d.resuming && d.canCompare() {
+	if !d.resuming && d.canDecide() {
 		d.startComparisonIfNeeded()                                          // first, so that a changed rule is named as the cause
 		if !d.comparison.running || d.comparison.cause != audiences.Import { // it decides them anyway
 			for _, id := range d.imports.Release() {
@@ -394,25 +393,29 @@ func (d *decisions) evaluate(set *audiences.Set, id string, v fold.Value, t audi
 // sourceOf returns the input for a customer's facts at a time. It is valid until the next call.
 func (d *decisions) sourceOf(id string, v fold.Value, at int64) *expression.Source {
 	s := d.shard
-	d.source = expression.Source{ID: id, History: s.history(id, v.Record), Calendar: s.fold.Calendar, At: at, Gaps: s.host.gaps.Load(), Shop: d.set.Shop(), Catalogue: d.set.Catalogue(), Scores: d.source.Scores[:0]}
+	d.refreshMeanings()
+	d.source = expression.Source{ID: id, History: s.history(id, v.Record), Calendar: s.fold.Calendar, At: at, Shop: d.set.Shop(), Catalogue: d.set.Catalogue(), Scores: d.source.Scores[:0]}
 	for score := range fold.EachScore(v.Scores) {
-		if refs := s.pipeline.models.Refs; d.scored != nil && int(score.Model) < len(refs) {
-			d.source.AddScore(refs[score.Model].GetModel(), score.Value, d.segments(score.Model))
+		if d.scored != nil && int(score.Model) < len(d.meanings) {
+			d.source.AddScore(s.pipeline.models.Refs[score.Model].GetModel(), score.Value, score.Time, d.meanings[score.Model])
 		}
 	}
 	return &d.source
 }
 
-// segments returns the segment names of a model version, or none for other kinds of model.
-func (d *decisions) segments(model uint16) map[int]string {
-	s := d.shard
-	if refs := s.pipeline.models.Refs; len(d.meanings) != len(refs) || d.now-d.meaningsAt > 1000 {
-		d.meanings, d.meaningsAt = d.meanings[:0], d.now
-		for _, ref := range refs {
-			d.meanings = append(d.meanings, s.host.segmentNames(ref.GetModel(), ref.GetVersion()))
-		}
+// refreshMeanings updates the meanings of scores after a new model version, and once a second.
+func (d *decisions) refreshMeanings() {
+	refs := d.shard.pipeline.models.Refs
+	if len(d.meanings) == len(refs) && d.now-d.meaningsAt <= 1000 {
+		return
 	}
-	return d.meanings[model]
+	d.meanings, d.meaningsAt = d.shard.host.meanings(refs), d.now
+	shop := d.currentSet().Shop()
+	serves := slices.ContainsFunc(d.meanings, func(m expression.Meaning) bool { return m.Replaces(shop) })
+	if serves != d.churnServes {
+		d.churnServes = serves
+		d.scored, d.unscored = d.currentSet().SplitByScores(serves)
+	}
 }
 
 // addTransitions creates the transitions for the changes of a customer. renewed means that the
@@ -635,7 +638,7 @@ func (d *decisions) save(m *footfallv1.CheckpointMeta) {
 		m.Evaluated = append(m.Evaluated, &footfallv1.EvaluatedAudience{Name: a.name, Digest: a.digest, Settled: a.settled, Customers: a.customers.Load()})
 	}
 	slices.SortFunc(m.Evaluated, func(a, b *footfallv1.EvaluatedAudience) int { return cmp.Compare(a.GetName(), b.GetName()) })
-	d.comparison.save(m)
+	m.CountMembers, m.ComparedCustomers = d.comparison.counting, d.comparison.lastCustomers
 	weakest := d.missed
 	if d.comparison.running && (weakest == audiences.NoCause || d.comparison.cause < weakest) {
 		weakest = d.comparison.cause
@@ -693,7 +696,7 @@ func (d *decisions) restore(m *footfallv1.CheckpointMeta) {
 		a.digest, a.settled = e.GetDigest(), cmp.Or(e.GetDigest(), e.GetSettled())
 		a.customers.Store(e.GetCustomers())
 	}
-	d.comparison.restore(d.shard, m)
+	d.comparison.counting, d.comparison.lastCustomers = m.GetCountMembers(), m.GetComparedCustomers()
 	causes, ids := m.GetUndecidedCauses(), m.GetUndecided()
 	for i, id := range ids[:min(len(ids), len(causes))] {
 		if t := audiences.Trigger(causes[i]); t&audiences.Imported != 0 {

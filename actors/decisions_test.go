@@ -366,7 +366,7 @@ func TestChancesAfterImport(t *testing.T) {
 		clock := &jumpingClock{}
 		clock.ahead.Store(int64(time.Until(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))))
 		n.cfg.Now, n.cfg.Clock = clock.now, footfallv1.ClockMode_CLOCK_MODE_WALL
-		n.audiences = rules(t, "gone", "return_28 < 0.2", "coming", "return_28 > 0.8")
+		n.audiences = rules(t, "gone", "return_probability < 0.2", "coming", "return_probability > 0.8")
 		n.start()
 		defer n.closeStore()
 		for week := range 52 {
@@ -628,7 +628,7 @@ func testReentry(t *testing.T, rnd *rand.Rand) {
 func TestComparisonMeetsCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := newAudienceNode(t)
-		n.audiences = rules(t, "customer", "purchases >= 1", "gone", "return_28 < 0.2")
+		n.audiences = rules(t, "customer", "purchases >= 1", "gone", "return_probability < 0.2")
 		n.start()
 		defer n.closeStore()
 		const customers = 1000

@@ -17,7 +17,6 @@ import (
 
 	"footfall/actors/appender"
 	"footfall/actors/audiences"
-	"footfall/actors/audiences/expression"
 	"footfall/actors/committer"
 	"footfall/actors/dispatch"
 	"footfall/actors/fold"
@@ -50,21 +49,19 @@ type Scorer interface {
 // Host runs the shards of a process. In a cluster the reconciler acquires, drains and drops shards
 // one by one; a standalone node acquires all of them with Start. A Host is safe for concurrent use.
 type Host struct {
-	cfg      Config
-	log      store.Log
-	appender *appender.Appender
-	store    Store
-	resync   resync.Config
-	// countingAt is when a resynchronising shard last lacked its gaps, in Unix milliseconds.
-	countingAt atomic.Int64
-	scorer     Scorer // nil: nothing is scored
-	calendar   *behavior.Calendar
-	system     *actor.ActorSystem
-	limiter    *limiter.Limiter
-	scans      limiter.Scans
-	traces     telemetry.PendingTraces
-	ownedWork  []func(ctx context.Context, shard int, epoch uint64)
-	hasLease   func(shard int) bool // nil on a standalone node
+	cfg       Config
+	log       store.Log
+	appender  *appender.Appender
+	store     Store
+	resync    resync.Config
+	scorer    Scorer // nil: nothing is scored
+	calendar  *behavior.Calendar
+	system    *actor.ActorSystem
+	limiter   *limiter.Limiter
+	scans     limiter.Scans
+	traces    telemetry.PendingTraces
+	ownedWork []func(ctx context.Context, shard int, epoch uint64)
+	hasLease  func(shard int) bool // nil on a standalone node
 	// rules are the last rules that an active shard of this node has folded; nil without one.
 	rules atomic.Pointer[messages.Rules]
 
@@ -80,8 +77,6 @@ type Host struct {
 
 	// audiences has the audience rules and the catalogue.
 	audiences audiences.Binder
-	// gaps is the distribution of the gaps between shopping days over the node's customers.
-	gaps expression.GapTotals
 	// committers has one committer per database.
 	committers []committer.Committer
 	// promptDecisions counts the customers that were decided without delay since the last

@@ -20,6 +20,8 @@ import (
 	"footfall/actors/resync"
 	"footfall/behavior"
 	"footfall/behavior/catalogue"
+	"footfall/behavior/cycle"
+	"footfall/behavior/value"
 	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -71,6 +73,9 @@ func (n *testNode) start() {
 	require.NoError(n.t, err)
 	n.host.SetCatalogue(n.catalogue)
 	n.host.SetResync(n.resync)
+	shop := value.NewShop(cycle.Settings{})
+	shop.Returns = value.FitReturns(nil, 0, shop.Horizons)
+	n.host.SetShop(shop)
 	if n.audiences != nil {
 		n.host.SetAudiences(n.audiences)
 	}

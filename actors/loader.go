@@ -302,7 +302,7 @@ func (l *loader) onCheckpoint() {
 func (l *loader) evict() {
 	s, r, budget := l.shard, l.shard.residents, l.budget()
 	// Imported customers do not change again soon, so they need no spare bytes.
-	if r.Allocated() > max(l.share(), budget) || s.decisions.imports.Comparisons > 0 {
+	if r.Allocated() > max(l.share(), budget) || s.decisions.imports.Large {
 		r.CompactTight()
 	}
 	if !l.coldDue && r.Size() <= budget || s.inbox.checked || s.decisions.stored.busy || s.decisions.stored.loaded ||

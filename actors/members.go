@@ -82,7 +82,7 @@ func (d *decisions) setAudiences(set *audiences.Set) {
 		}
 	}
 	d.given, d.set = set, set.With(removed...)
-	d.scored, d.unscored = d.set.SplitByScores()
+	d.scored, d.unscored = d.set.SplitByScores(d.churnServes)
 	if p := &d.comparison; changed || len(removed) > 0 || !samePurposes {
 		rulesOnly := samePurposes && (d.missed == audiences.NoCause || d.rulesOnly) && (!p.running || p.rules != nil)
 		if p.running {

@@ -158,7 +158,7 @@ func TestImportScoresAndDecidesOnce(t *testing.T) {
 		n, _ := newAudienceNode(t)
 		scorer := newSlowScorer(time.Millisecond)
 		n.scorer, n.cfg.Shards = scorer, 1
-		n.audiences = rules(t, "buyer", "purchases >= 1", "gone", "return_28 < 0.001")
+		n.audiences = rules(t, "buyer", "purchases >= 1", "gone", "return_probability < 0.001")
 		n.start()
 		defer n.closeStore()
 		n.importCustomers(customers, func() { <-time.After(20 * time.Millisecond) })

@@ -17,9 +17,8 @@ import (
 const (
 	// witnessTimeout bounds the append of a note of [resync.Witness].
 	witnessTimeout = 10 * time.Second
-	// countingPause is how old Host.countingAt must be before rules read the gaps. Shards that still
-	// lack theirs renew it once per maintainInterval.
-	countingPause = 700 * time.Millisecond
+	// maxFitWait is how long a resynchronisation waits for the shop's first fit.
+	maxFitWait = 2 * time.Minute
 	// maxScorerOutage is how long a resynchronisation keeps members from leaving for lack of scores.
 	maxScorerOutage = 15 * time.Minute
 )
@@ -75,7 +74,7 @@ func (d *decisions) beginResync() {
 	})
 }
 
-// endResync ends a resynchronisation once a checkpoint has its scores, gaps and due times.
+// endResync ends a resynchronisation once a checkpoint has its scores and due times.
 func (d *decisions) endResync() {
 	d.resync.Phase = resync.Ending
 	d.afterCheckpoint(func() error { return nil })
@@ -137,21 +136,20 @@ func (d *decisions) advanceResync(now time.Time) {
 	}
 	if r.Phase < resync.Scoring {
 		d.scoringSince = now.UnixMilli()
-		s.host.countingAt.Store(d.scoringSince)
 	}
 	if r.Phase == resync.Applying && !d.stored.waiting() {
 		d.lastApplied = max(d.lastApplied, r.First()-1)
 		d.lastDecided, r.Phase = d.lastApplied, resync.Scoring
 		r.Applied(d.lastApplied, false)
 		s.pipeline.startSweep()
-		if d.markMissed(audiences.Time); d.set.Daily() && s.residents.Customers > 2*d.comparison.lastCustomers {
-			r.Phase = resync.Counting
-		}
+		d.markMissed(audiences.Time)
 	}
 	if r.Phase == resync.Scoring {
 		since := func(ms int64) time.Duration { return now.Sub(time.UnixMilli(ms)).Abs() }
-		scoring := d.scored != nil && !s.pipeline.bulkIdle() && since(max(d.scoringSince, s.host.scoredAt.Load())) < d.scorerTimeout()
-		if scoring || d.set.Daily() && since(s.host.countingAt.Load()) < countingPause {
+		if d.scored != nil && !s.pipeline.bulkIdle() && since(max(d.scoringSince, s.host.scoredAt.Load())) < d.scorerTimeout() {
+			return
+		}
+		if d.awaitsFit() && since(d.scoringSince) < maxFitWait {
 			return
 		}
 		r.Phase = resync.Deciding
@@ -160,6 +158,19 @@ func (d *decisions) advanceResync(now time.Time) {
 	if r.Phase == resync.Deciding && len(d.audiences) == 0 {
 		d.endResync()
 	}
+}
+
+// awaitsFit reports whether members would leave for lack of return_probability, as after a rebuild.
+func (d *decisions) awaitsFit() bool {
+	if d.set.Shop().OrDefault().Returns != nil {
+		return false
+	}
+	for key, members := range d.audiences {
+		if a := d.set.Of(key); a != nil && a.Basis == audiences.BasisForecast && members.customers.Load() > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // scorerTimeout returns how long a resynchronisation waits if no scores arrive. Models may start

@@ -163,7 +163,7 @@ func (s *shard) maintain(now time.Time) {
 		s.endDayByWallClock(now)
 		if events := s.fold.Processed(); events != s.inbox.lastCount {
 			s.inbox.lastCount, s.inbox.lastProgress = events, now
-			if s.decisions.imports.Comparisons == 0 { // else loader.evict compacts
+			if !s.decisions.imports.Large { // else loader.evict compacts
 				s.residents.CompactSteady()
 			}
 		} else if now.Sub(s.inbox.lastProgress) > idleTimeout && !s.decisions.comparison.running {

@@ -14,6 +14,7 @@ import (
 	"footfall/actors/residents"
 	"footfall/behavior"
 	"footfall/messages"
+	"footfall/messages/footfallv1"
 )
 
 // maxWalks is the maximum number of concurrent walks per shard.
@@ -50,25 +51,30 @@ func (h *Host) FindNames(ctx context.Context, shard int, f *expression.NameFinde
 func (s *shard) newReader() listing.Reader {
 	r := listing.Reader{
 		Timeline: s.fold.Timeline,
-		Now:      s.host.cfg.Now().UnixMilli(), Models: s.pipeline.models.Refs, Gaps: s.host.gaps.Load(), Shop: s.host.Shop(), Audiences: s.decisions.set,
+		Now:      s.host.cfg.Now().UnixMilli(), Models: s.pipeline.models.Refs, Shop: s.host.Shop(), Audiences: s.decisions.set,
 		History: s.history, Catalogue: s.host.Catalogue(),
 	}
 	if r.Audiences == nil {
 		r.Audiences = &audiences.Set{}
 	}
-	for _, ref := range r.Models {
-		r.Segments = append(r.Segments, s.host.segmentNames(ref.GetModel(), ref.GetVersion()))
-	}
+	r.Meanings = s.host.meanings(r.Models)
 	return r
 }
 
-// segmentNames returns the names of a model version's segments by ID; none for other kinds of
-// model.
-func (h *Host) segmentNames(model, version string) map[int]string {
-	if h.cfg.Meaning == nil {
-		return nil
+// meanings returns what expressions need to know of the scores of some model versions.
+func (h *Host) meanings(refs []*footfallv1.ModelRef) (out []expression.Meaning) {
+	for _, ref := range refs {
+		out = append(out, h.meaning(ref.GetModel(), ref.GetVersion()))
 	}
-	return h.cfg.Meaning(model, version).Segments
+	return out
+}
+
+func (h *Host) meaning(model, version string) expression.Meaning {
+	if h.cfg.Meaning == nil {
+		return expression.Meaning{}
+	}
+	m := h.cfg.Meaning(model, version)
+	return expression.Meaning{Segments: m.Segments, ChurnDays: expression.ChurnDays(model, m.Label)}
 }
 
 // walk visits each customer of a shard once, although customers are loaded and evicted meanwhile.

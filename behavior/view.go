@@ -183,17 +183,6 @@ func (r *Rhythm) add(gap int32) {
 	}
 }
 
-// Rhythm returns the rhythm on a day.
-func (v *View) Rhythm(today int32) (r Rhythm) {
-	last := v.lastDay()
-	if last == noDay {
-		return Rhythm{Days: -1}
-	}
-	r.Days = max(0, today-last)
-	v.Gaps(func(days int32) { r.add(days) })
-	return r
-}
-
 // DaysUntil returns the number of shopping days up to a day, and the last one of them.
 func (v *View) DaysUntil(until int32) (days, last int32) {
 	last = noDay

@@ -66,16 +66,4 @@ func checkView(t *testing.T, h History) {
 		got[day] = sums{got[day].orders, paid, discount, count}
 	})
 	require.Equal(t, byDay, got)
-
-	if n > 0 {
-		rhythm := Rhythm{Days: 9}
-		for i := 1; i < n; i++ {
-			gap := days[i] - days[i-1]
-			rhythm.Longer += uint32(bit(gap >= 9, 1))
-			rhythm.Within7 += uint32(bit(gap >= 9 && gap <= 9+7, 1))
-			rhythm.Within28 += uint32(bit(gap >= 9 && gap <= 9+28, 1))
-			rhythm.Within182 += uint32(bit(gap >= 9 && gap <= 9+182, 1))
-		}
-		require.Equal(t, rhythm, v.Rhythm(days[n-1]+9))
-	}
 }

@@ -14,7 +14,6 @@ import (
 	"footfall/actors"
 	"footfall/actors/audiences/expression"
 	"footfall/actors/listing"
-	"footfall/behavior/value"
 	"footfall/inference"
 	"footfall/internal/api"
 	"footfall/internal/learning/monitor"
@@ -62,7 +61,7 @@ func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (ap
 		Freshen:       n.warehouse.Freshen,
 		Partial:       n.warehouse.IsPartial,
 		Catalogue:     n.host.Catalogue,
-		Value:         func() *value.Model { return n.host.Shop().Value },
+		Shop:          n.host.Shop,
 		RankerQuality: n.ranking.Quality,
 		CheckRule:     func(ctx context.Context, where string) ([]string, error) { return n.api.CheckRule(ctx, where) },
 		Select:        n.selectForReport,

@@ -94,6 +94,7 @@ func (n *Node) serving() []*inference.Contract {
 func (n *Node) meaning(model, version string) (m telemetry.Meaning) {
 	if n.scoring != nil {
 		m.Segments, m.Probability = n.scoring.Meaning(model, version)
+		m.Label = n.scoring.Predicts(model, version)
 	}
 	return m
 }

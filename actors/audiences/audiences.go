@@ -52,7 +52,7 @@ type Audience struct {
 	// minute of their due time.
 	Daily bool
 	// Basis is the source of the rule's predictions: [BasisModel] for the score of a model,
-	// [BasisRhythm] for the customer's own gaps between shopping days, and "" if it reads facts only.
+	// [BasisForecast] for the chance of coming back, and "" if it reads facts only.
 	Basis string
 	// Removed says that the audience no longer exists: the cause of its transitions is [Rule].
 	Removed bool
@@ -126,13 +126,19 @@ func Check(d *footfallv1.Audience) *messages.FieldError {
 	for _, text := range []struct {
 		field, value string
 		limit        int
-	}{{"title", d.GetTitle(), 100}, {"description", d.GetDescription(), 1000}, {"where", d.GetWhere(), maxRule}, {"stay", d.GetStay(), maxRule}} {
+	}{{"title", d.GetTitle(), 100}, {"description", d.GetDescription(), 1000}, {"where", d.GetWhere(), maxRule}, {"stay", d.GetStay(), maxRule}, {"order", d.GetOrder(), maxRule}} {
 		if len(text.value) > text.limit {
 			return &messages.FieldError{Field: text.field, Reason: fmt.Sprintf("must have at most %d bytes, not %d", text.limit, len(text.value))}
 		}
 	}
 	if strings.ContainsFunc(d.GetTitle(), unicode.IsControl) {
 		return &messages.FieldError{Field: "title", Reason: "must not contain control characters"}
+	}
+	if d.GetOrder() != "" {
+		text, _ := expression.CutAscending(d.GetOrder())
+		if _, err := expression.Number(text, expression.AnyModel); err != nil {
+			return fieldError("order", err)
+		}
 	}
 	_, invalid := compile(d)
 	return invalid
@@ -196,8 +202,8 @@ func KeyOf(name string) uint32 {
 
 // The values of [Audience.Basis].
 const (
-	BasisRhythm = "own_rhythm"
-	BasisModel  = "model"
+	BasisForecast = "forecast"
+	BasisModel    = "model"
 )
 
 // ownBasis returns the basis of the rule, without the audiences that it names.
@@ -206,8 +212,8 @@ func (a *Audience) ownBasis() (basis string) {
 		if len(rule.Models()) > 0 {
 			return BasisModel
 		}
-		if slices.ContainsFunc(rule.Variables(), func(name string) bool { return strings.HasPrefix(name, "return_") }) {
-			basis = BasisRhythm
+		if rule.ReadsReturns() {
+			basis = BasisForecast
 		}
 	}
 	return basis
@@ -254,9 +260,9 @@ func (s *Set) Only(keep func(*Audience) bool) *Set {
 
 // SplitByScores returns a set with the rules that read scores, also through the audiences that they
 // name, and a set with the others. Deciding by the others and then by the former equals deciding by
-// all. Both are nil if no rule reads a score.
-func (s *Set) SplitByScores() (scored, unscored *Set) {
-	isScored := func(a *Audience) bool { return a.Err == nil && a.scored }
+// all. Both are nil if no rule reads a score. churnServes says that return_probability comes from one.
+func (s *Set) SplitByScores(churnServes bool) (scored, unscored *Set) {
+	isScored := func(a *Audience) bool { return a.Err == nil && (a.scored || churnServes && a.Basis == BasisForecast) }
 	if !slices.ContainsFunc(s.rules, isScored) {
 		return nil, nil
 	}

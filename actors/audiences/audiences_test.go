@@ -43,14 +43,13 @@ type customer struct {
 	set   *audiences.Set
 	rec   behavior.Record
 	state audiences.State
-	gaps  *expression.Gaps
 	due   int64
 	facts expression.Facts
 }
 
 // decide decides at a time and returns the names of the changed audiences, with + or -.
 func (c *customer) decide(at time.Time) (out []string) {
-	c.facts.Load(c.set.Needs(), &expression.Source{History: behavior.History{Record: c.rec}, Calendar: calendar, At: at.UnixMilli(), Gaps: c.gaps, Shop: c.set.Shop()})
+	c.facts.Load(c.set.Needs(), &expression.Source{History: behavior.History{Record: c.rec}, Calendar: calendar, At: at.UnixMilli(), Shop: c.set.Shop()})
 	changes, due := c.set.Decide(c.state, &c.facts, calendar, nil)
 	for _, change := range changes {
 		t := transition(change.Audience.Name, at, change.Entered)

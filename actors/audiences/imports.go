@@ -49,9 +49,8 @@ const (
 //
 // The zero value is ready for use.
 type Imports struct {
-	// Comparisons is the number of comparisons of all customers that follow a large import: one
-	// counts the gaps between shopping days, and one decides with the gaps of all shards.
-	Comparisons int
+	// Large is set from a large import until the comparison of all customers that follows it begins.
+	Large bool
 
 	customers map[string]importedCustomer
 	// untracked has the imported customers beyond maxTracked. It is nil if there are none.
@@ -72,7 +71,8 @@ type importedCustomer struct {
 }
 
 // Add records that an import has changed a customer. total is the number of the shard's customers
-// at the last comparison: an import that is small relative to it hardly changes the gaps.
+// at the last comparison: after an import that is small relative to it, only its customers are
+// evaluated.
 func (i *Imports) Add(id string, t Trigger, now uint32, total uint64) {
 	if !i.running {
 		i.began = now
@@ -80,12 +80,12 @@ func (i *Imports) Add(id string, t Trigger, now uint32, total uint64) {
 	i.running, i.unreleased, i.last = true, true, now
 	if t&History != 0 {
 		if i.orders++; i.orders > total/16 {
-			i.Comparisons = 2
+			i.Large = true
 		}
 	}
 	c, known := i.customers[id]
 	if !known && t.Cause() == Import && len(i.customers) >= maxTracked {
-		if i.Comparisons = 2; i.untracked == nil {
+		if i.Large = true; i.untracked == nil {
 			i.untracked = new(idFilter)
 		}
 		i.untracked.add(id)
@@ -99,26 +99,23 @@ func (i *Imports) Add(id string, t Trigger, now uint32, total uint64) {
 	}
 }
 
-// Advance notes whether the import is complete, and reports whether the next of its comparisons
-// begins now. idle means that no comparison is running, awaited that a caller waits for decisions.
+// Advance notes whether the import is complete, and reports whether its comparison begins now.
+// idle means that no comparison is running, awaited that a caller waits for decisions.
 func (i *Imports) Advance(now uint32, idle, awaited bool) (compare bool) {
 	since := func(t uint32) time.Duration { return time.Duration(now-t) * time.Millisecond }
 	paused := since(i.last) >= awaitedQuietPeriod
-	if paused && awaited || since(i.last) >= importQuietPeriod || i.Comparisons == 0 && since(i.began) >= maxImportDelay {
+	if paused && awaited || since(i.last) >= importQuietPeriod || !i.Large && since(i.began) >= maxImportDelay {
 		i.running = false
 	}
-	// The pause before the second comparison gives all shards the time to count.
-	if compare = idle && paused && !i.running && i.Comparisons > 0; compare {
-		i.Comparisons--
+	if compare = idle && paused && !i.running && i.Large; compare {
+		i.Large = false
 	}
 	return compare
 }
 
 // Compared records the end of a comparison of all customers.
-func (i *Imports) Compared(now uint32) {
-	if i.Comparisons > 0 {
-		i.last = now
-	} else {
+func (i *Imports) Compared() {
+	if !i.Large {
 		i.orders, i.untracked = 0, nil
 	}
 }
@@ -126,7 +123,7 @@ func (i *Imports) Compared(now uint32) {
 // NoteScoring records whether the shard has to search for customers without current scores, and
 // whether it has scored all.
 func (i *Imports) NoteScoring(searching, done bool) {
-	i.lateScores = !done && (i.lateScores || searching && i.Comparisons > 0)
+	i.lateScores = !done && (i.lateScores || searching && i.Large)
 }
 
 // ScoreCause returns the cause of transitions that new scores bring about without another change.
@@ -137,10 +134,10 @@ func (i *Imports) ScoreCause() Cause {
 	return Time
 }
 
-func (i *Imports) waiting() bool { return i.running || i.Comparisons > 0 }
+func (i *Imports) waiting() bool { return i.running || i.Large }
 
 // Idle reports whether no customer waits for an import.
-func (i *Imports) Idle() bool { return !i.unreleased && i.Comparisons == 0 }
+func (i *Imports) Idle() bool { return !i.unreleased && !i.Large }
 
 // Release returns the customers that no longer wait, each once. The caller evaluates them.
 func (i *Imports) Release() (ids []string) {
@@ -206,10 +203,10 @@ func (i *Imports) Customers() iter.Seq2[string, Trigger] {
 	}
 }
 
-// Flags returns the rest of the state for a checkpoint: Imported if comparisons are due, and
+// Flags returns the rest of the state for a checkpoint: Imported if a comparison is due, and
 // History if untracked customers have changed or will.
 func (i *Imports) Flags() (t Trigger) {
-	if i.Comparisons > 0 {
+	if i.Large {
 		t |= Imported
 	}
 	if i.untracked != nil || i.lateScores {
@@ -221,7 +218,7 @@ func (i *Imports) Flags() (t Trigger) {
 // RestoreFlags restores the result of Flags.
 func (i *Imports) RestoreFlags(t Trigger) {
 	if t&(Imported|History) != 0 {
-		i.Comparisons, i.running = 2, true
+		i.Large, i.running = true, true
 	}
 	if t&History != 0 {
 		i.untracked = &idFilter{all: true}

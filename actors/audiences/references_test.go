@@ -58,13 +58,13 @@ func TestAudiencesInheritFromParents(t *testing.T) {
 		set := compile(t, rules("parent", rule, "child", `"parent" in audiences`, "grandchild", `"child" in audiences`)...)
 		return set.Of(audiences.KeyOf("grandchild"))
 	}
-	plain, predicted := grandchild("purchases > 1"), grandchild("return_28 < 0.5")
+	plain, predicted := grandchild("purchases > 1"), grandchild("return_probability < 0.5")
 	require.Equal(t, plain.Digest, grandchild("purchases > 1").Digest)
 	require.NotEqual(t, plain.Digest, predicted.Digest, "or a new rule would look like the customers' doing, and mail all of them")
 	require.False(t, plain.Daily)
 	require.Empty(t, plain.Basis)
 	require.True(t, predicted.Daily)
-	require.Equal(t, audiences.BasisRhythm, predicted.Basis)
+	require.Equal(t, audiences.BasisForecast, predicted.Basis)
 }
 
 // Wrong references move nobody. In particular, "not in an invalid audience" does not admit everybody.

@@ -31,7 +31,7 @@ var Shipped = sync.OnceValue(func() []*footfallv1.Audience {
 func Parse(file []byte) ([]*footfallv1.Audience, error) {
 	var content struct {
 		Audiences []struct {
-			Name, Title, Description, Where, Stay, Reentry string
+			Name, Title, Description, Where, Stay, Reentry, Order string
 		}
 	}
 	d := yaml.NewDecoder(bytes.NewReader(file))
@@ -50,7 +50,7 @@ func Parse(file []byte) ([]*footfallv1.Audience, error) {
 		}
 		seen[a.Name] = true
 		out = append(out, &footfallv1.Audience{
-			Name: a.Name, Title: a.Title, Description: a.Description, Where: a.Where, Stay: a.Stay, Reentry: a.Reentry,
+			Name: a.Name, Title: a.Title, Description: a.Description, Where: a.Where, Stay: a.Stay, Reentry: a.Reentry, Order: a.Order,
 		})
 	}
 	return out, nil

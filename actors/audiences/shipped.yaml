@@ -1,4 +1,4 @@
-# The audiences that every shop has from the start. None of them needs a model. A saved audience, or one of audiences.file, with the same name replaces
+# The audiences that every shop has from the start. None of them needs a trained model. A saved audience, or one of audiences.file, with the same name replaces
 # the one here.
 #
 # Periods that say when a customer is late, and all amounts, follow the shop: see `footfall shop`. The API fills in the placeholders of the descriptions.
@@ -7,10 +7,11 @@ audiences:
   - name: about_to_leave
     title: About to leave
     description: >-
-      Regular customers who have been away for more than twice their usual time, and whose chance to come back within four weeks is below 60%.
-      The chance follows from each customer's own rhythm, not from a model. Write to them now.
-    where: shopping_days >= 4 && overdue > 2 && return_28 < 0.6 && since(purchase) < days(180)
-    stay: shopping_days >= 4 && overdue > 1.5 && return_28 < 0.7 && since(purchase) < days(180)
+      The regular customers who are least likely to come back within {{horizon}}, and have been away for {{cycle}} to {{horizon 2}}.
+      Those with the most money at stake come first. Write to them now.
+    where: shopping_days >= 4 && return_probability < shop_return_threshold && since(purchase) > days(cycle_days) && since(purchase) < days(2 * horizon_days)
+    stay: shopping_days >= 4 && return_probability < shop_return_threshold + 0.03 && since(purchase) > days(cycle_days) && since(purchase) < days(2 * horizon_days)
+    order: money_at_stake
 
   - name: overdue
     title: Later than usual
@@ -49,12 +50,10 @@ audiences:
     where: new_departments >= 1 && since(purchase) < days(3)
 
   - name: likely_to_buy
-    title: Likely to buy this week
-    description: >-
-      Customers who will very probably buy within seven days. The chance follows from each customer's own rhythm, not from a model.
-      They need no discount.
-    where: shopping_days >= 4 && return_7 > 0.9
-    stay: shopping_days >= 4 && return_7 > 0.8
+    title: Likely to buy
+    description: Frequent customers who will almost certainly buy within {{horizon}}. They need no discount.
+    where: shopping_days >= 4 && usual_gap <= cycle_days && return_probability > 0.98
+    stay: shopping_days >= 4 && return_probability > 0.95
 
   - name: cart_abandoned
     title: Cart filled, no order

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/actors/audiences"
-	"footfall/actors/audiences/expression"
 	"footfall/behavior"
 )
 
@@ -73,7 +72,7 @@ func TestShipped(t *testing.T) {
 func play(t *testing.T, name string, steps []step) (out []string) {
 	i := slices.IndexFunc(audiences.Shipped(), hasName(name))
 	require.GreaterOrEqual(t, i, 0, name)
-	c := customer{set: compile(t, audiences.Shipped()[i]).WithShop(shopOf(7, 28, 20, 500)), gaps: &expression.Gaps{}}
+	c := customer{set: compile(t, audiences.Shipped()[i]).WithShop(shopOf(7, 28, 20, 500))}
 	start := noon("2026-01-01")
 	for at, day := start, start; at.Before(start.AddDate(0, 0, 300)); {
 		for len(steps) > 0 && !start.AddDate(0, 0, steps[0].day).After(at) {

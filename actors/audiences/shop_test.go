@@ -14,7 +14,8 @@ import (
 )
 
 func shopOf(cycleDays, horizon int, orderValue, topSpend float64) *value.Shop {
-	return &value.Shop{Shop: cycle.Shop{Horizons: cycle.Horizons{Cycle: cycleDays, Long: horizon}, OrderValue: orderValue, TopSpend: topSpend}}
+	h := cycle.Horizons{Cycle: cycleDays, Long: horizon}
+	return &value.Shop{Shop: cycle.Shop{Horizons: h, OrderValue: orderValue, TopSpend: topSpend}, Returns: value.FitReturns(nil, 0, h)}
 }
 
 // A new fit changes the digests of exactly the audiences that read what has changed.

@@ -252,7 +252,7 @@ func appendEntry(b []byte, key uint32, cause Cause, since int64, rest []byte) []
 // Other names are stored as text. Append new names at the end: stored states depend on the
 // positions.
 var valueNames = [...]string{
-	"since(purchase)", "purchases", "shopping_days", "overdue", "return_28", "return_7", "spend_28", "spend_84", "visit_days_28", "visit_days_84",
+	"since(purchase)", "purchases", "shopping_days", "overdue", "return_probability", "money_at_stake", "spend_28", "spend_84", "visit_days_28", "visit_days_84",
 	"last_basket", "usual_basket", "gap_before_last", "new_departments", "spend", "since(cart_add)", "since(page_view)", "discount_share_84", "segment",
 	"recency_days", "visit_days_7", "log_spend_28", "log_spend_84", "gap_ewma", "departments_28", "events", "discount", "first_day_spend",
 	"first_shopping_day", "last_shopping_day", "refunds", "page_views", "cart_adds", "cart_removes", "campaigns_received", "coupons_redeemed", "cart_items", "usual_gap", "held",

@@ -16,10 +16,9 @@ type Reader struct {
 	fold.Timeline
 	// Now is the time of the wall clock, in Unix milliseconds.
 	Now int64
-	// Models and Segments have the model versions and their segment names, by model number.
+	// Models and Meanings have the model versions and the meanings of their scores, by model number.
 	Models    []*footfallv1.ModelRef
-	Segments  []map[int]string
-	Gaps      *expression.Gaps
+	Meanings  []expression.Meaning
 	Shop      *value.Shop
 	Catalogue *catalogue.Catalogue
 	Audiences *audiences.Set
@@ -36,14 +35,14 @@ type Reader struct {
 func (r *Reader) Load(needs expression.Needs, id string, v fold.Value) {
 	s := &r.Source
 	*s = expression.Source{
-		ID: id, History: r.History(id, v.Record), Calendar: r.Calendar, At: r.AsOf(v.Record.LastEvent(), r.Now), Gaps: r.Gaps, Shop: r.Shop,
+		ID: id, History: r.History(id, v.Record), Calendar: r.Calendar, At: r.AsOf(v.Record.LastEvent(), r.Now), Shop: r.Shop,
 		Catalogue: r.Catalogue, Scores: s.Scores[:0],
 	}
 	for score := range fold.EachScore(v.Scores) {
 		if int(score.Model) >= len(r.Models) {
 			continue
 		}
-		s.AddScore(r.Models[score.Model].GetModel(), score.Value, r.Segments[score.Model])
+		s.AddScore(r.Models[score.Model].GetModel(), score.Value, score.Time, r.Meanings[score.Model])
 	}
 	if needs&expression.Audiences != 0 {
 		r.names = r.Audiences.Names(v.Memberships, r.names[:0])

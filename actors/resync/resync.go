@@ -2,7 +2,7 @@
 // the store has gone back in time or was rebuilt. Receivers then know transitions that the store
 // does not, and nobody can tell which. Every recovery takes the same steps:
 //
-//	Requested ─► Restoring ─► Applying ─► Counting ─► Scoring ─► Deciding ─► Ending ─► Idle
+//	Requested ─► Restoring ─► Applying ─► Scoring ─► Deciding ─► Ending ─► Idle
 //
 // Each [Phase] describes its step. The package guarantees:
 //
@@ -41,10 +41,8 @@ const (
 	Restoring
 	// Applying changes the memberships by these transitions.
 	Applying
-	// Counting counts the gaps between shopping days, if rules need them and the checkpoint has none.
-	Counting
-	// Scoring waits for the scores of all customers and for the gaps of the node's other shards.
-	// Without them, members would leave and return.
+	// Scoring waits for the scores of all customers and for the shop's first fit. Without them,
+	// members would leave and return.
 	Scoring
 	// Deciding compares all customers with the rules, and repeats their memberships.
 	Deciding

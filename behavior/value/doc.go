@@ -9,5 +9,8 @@
 //   - Gamma-Gamma for money (Fader, Hardie: The Gamma-Gamma Model of Monetary Value, 2013). The orders of a customer vary around a mean of
 //     their own.
 //
+// [FitReturns] fits another model to the gaps between shopping days. It gives the chance that a
+// customer comes back within the shop's horizon.
+//
 // The orders of one day count as one. The package is pure, as package behavior is.
 package value

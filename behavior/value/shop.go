@@ -7,6 +7,10 @@ type Shop struct {
 	cycle.Shop
 	// Value predicts orders and revenue; nil if too few customers have come back.
 	Value *Model `json:"value"`
+	// Returns predicts who comes back; nil before the first fit. PastReturns is that model as it
+	// would have been a horizon before the last complete day of the history.
+	Returns     *Returns `json:"returns"`
+	PastReturns *Returns `json:"past_returns"`
 	// Edition grows when the models were fitted to a much changed history, as after an import, and
 	// stays for the small changes from day to day. Audiences treat a new edition like a changed rule.
 	Edition uint64 `json:"edition"`

@@ -332,7 +332,7 @@ func (v *evaluator) derivedVariable(name, id string) any {
 		}
 		return nil
 	}
-	if v.listed[name] == nil { // profiles lack return_28 and a few more
+	if v.listed[name] == nil { // profiles lack return_probability and a few more
 		v.listed[name] = v.demo.list(v.ctx, v.t, url.Values{"order": {name}, "unsorted": {"true"}})
 	}
 	if value := v.listed[name][id]; value != nil {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -156,10 +157,13 @@ func (s *Audiences) SaveAudience(ctx context.Context, r *footfallv1.SaveAudience
 		}
 		compiled = append(compiled, e)
 	}
+	if _, err := s.customers.compileSelection(ctx, &footfallv1.ListCustomersRequest{Order: r.GetOrder()}); err != nil {
+		return nil, err
+	}
 	stored := s.definitions.Get(r.GetName())
 	title, description := s.keepPlaceholders(r.GetTitle(), stored.GetTitle()), s.keepPlaceholders(r.GetDescription(), stored.GetDescription())
 	saved, err := s.definitions.Save(ctx, &footfallv1.Audience{
-		Name: r.GetName(), Title: title, Description: description, Where: r.GetWhere(), Stay: r.GetStay(), Reentry: r.GetReentry(),
+		Name: r.GetName(), Title: title, Description: description, Where: r.GetWhere(), Stay: r.GetStay(), Reentry: r.GetReentry(), Order: r.GetOrder(),
 	}, r.Generation)
 	if other, ok := errors.AsType[*messages.GenerationError](err); ok {
 		return nil, status.Errorf(codes.Aborted, "audience %s has changed: it has generation %d, not %d; load it again", abbreviate(r.GetName()), other.Have, other.Want)
@@ -218,8 +222,9 @@ func (s *Audiences) TestAudience(ctx context.Context, r *footfallv1.TestAudience
 
 // ListAudienceCustomers implements the gRPC service.
 func (s *Audiences) ListAudienceCustomers(ctx context.Context, r *footfallv1.ListAudienceCustomersRequest) (*footfallv1.ListCustomersResponse, error) {
-	if s.definitions.Get(r.GetName()) == nil {
+	a := s.definitions.Get(r.GetName())
+	if a == nil {
 		return nil, noAudience(r.GetName())
 	}
-	return s.customers.list(ctx, &footfallv1.ListCustomersRequest{Order: r.GetOrder(), Limit: r.GetLimit(), Page: r.GetPage(), Guests: true}, r.GetName())
+	return s.customers.list(ctx, &footfallv1.ListCustomersRequest{Order: cmp.Or(r.GetOrder(), a.GetOrder()), Limit: r.GetLimit(), Page: r.GetPage(), Guests: true}, r.GetName())
 }

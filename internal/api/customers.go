@@ -145,10 +145,32 @@ func (s *Customers) forecast(a *actors.Answer, at int64) *footfallv1.Forecast {
 		return nil
 	}
 	f := m.Forecast(b, value.Year)
-	money := func(v float64) string { return messages.FormatMoney(int64(math.Round(v*100)) * 100) }
 	return &footfallv1.Forecast{
 		HorizonDays: value.Year, Orders: f.Orders, OrdersLow: uint32(f.LowOrders), OrdersHigh: uint32(f.HighOrders),
-		Revenue: money(f.Revenue), RevenueLow: money(f.LowRevenue), RevenueHigh: money(f.HighRevenue),
+		Revenue: formatCents(f.Revenue), RevenueLow: formatCents(f.LowRevenue), RevenueHigh: formatCents(f.HighRevenue),
+	}
+}
+
+// formatCents formats an amount that was calculated, rounded to cents.
+func formatCents(v float64) string { return messages.FormatMoney(int64(math.Round(v*100)) * 100) }
+
+// returnForecast returns a customer's chance of coming back at a time, or nil if it is missing.
+func (s *Customers) returnForecast(a *actors.Answer, at int64) *footfallv1.ReturnForecast {
+	source := expression.Source{History: behavior.History{Record: a.Record}, Calendar: a.Calendar, At: at, Shop: s.host.Shop()}
+	for _, score := range a.Scores {
+		if score.Model != expression.ChurnModel || s.models == nil {
+			continue
+		}
+		if contract := s.models.Contract(score.Model, score.Version); contract != nil {
+			source.AddScore(score.Model, score.Value, score.Time, expression.Meaning{ChurnDays: expression.ChurnDays(score.Model, contract.Outputs[0].Name)})
+		}
+	}
+	r := source.Return()
+	if r.Source == "" {
+		return nil
+	}
+	return &footfallv1.ReturnForecast{
+		ReturnProbability: r.Probability, HorizonDays: uint32(source.Shop.Long), MoneyAtStake: formatCents(r.AtStake), Source: r.Source,
 	}
 }
 
@@ -367,6 +389,7 @@ func (s *Customers) render(a *actors.Answer, at int64) *footfallv1.Customer {
 	}
 	s.addExpressionFeatures(c, a, at)
 	s.annotateScores(c)
+	c.ReturnForecast = s.returnForecast(a, at)
 	c.Audiences = s.memberships(a.Audiences)
 	if a.Due != 0 {
 		c.NextEvaluation = timestamppb.New(time.UnixMilli(a.Due))

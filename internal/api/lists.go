@@ -65,7 +65,7 @@ func (s *Customers) compileSelection(ctx context.Context, r *footfallv1.ListCust
 		}
 	}
 	if r.GetOrder() != "" {
-		text, ascending := cutAscending(r.GetOrder())
+		text, ascending := expression.CutAscending(r.GetOrder())
 		if sel.Order, err = s.compile(ctx, "order", text, expression.Number); err != nil {
 			return nil, err
 		}
@@ -134,14 +134,6 @@ func (s *Customers) modelNames(ctx context.Context) []string {
 		}
 	}
 	return names
-}
-
-// cutAscending returns the expression of a sort order, and whether the order is ascending.
-func cutAscending(order string) (text string, ascending bool) {
-	if n := len(order) - len(" asc"); n > 0 && order[n:] == " asc" {
-		return order[:n], true
-	}
-	return order, false
 }
 
 // selectCustomers returns customers of a shard from its owner.

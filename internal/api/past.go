@@ -58,9 +58,12 @@ func (s *Customers) getPast(ctx context.Context, r *footfallv1.GetCustomerReques
 		}
 	}
 	for _, score := range c.GetScores() {
-		then.Scores = append(then.Scores, fold.Score{Model: score.GetModel(), Version: score.GetVersion(), Value: float32(score.GetValue())})
+		then.Scores = append(then.Scores, fold.Score{
+			Model: score.GetModel(), Version: score.GetVersion(), Value: float32(score.GetValue()), Time: score.GetTime().AsTime().UnixMilli(),
+		})
 	}
 	s.annotateScores(c)
+	c.ReturnForecast = s.returnForecast(then, at)
 	c.Audiences = s.membersAt(today, then, members)
 	if r.GetForecast() {
 		c.NextYear = s.forecast(then, at)

@@ -40,6 +40,9 @@ type Audience struct {
 	// When a customer who has left may enter again: always (the default), once, daily, or a duration
 	// since the last entry in hours or calendar days, such as "48h" or "30 days".
 	Reentry string `protobuf:"bytes,6,opt,name=reentry,proto3" json:"reentry,omitempty"`
+	// A numeric expression by which lists of the members are sorted, descending; append " asc" for
+	// ascending. Empty means by shard and ID.
+	Order string `protobuf:"bytes,7,opt,name=order,proto3" json:"order,omitempty"`
 	// shipped, file (audiences.file of the nodes) or saved.
 	Source string `protobuf:"bytes,10,opt,name=source,proto3" json:"source,omitempty"`
 	// Counts the changes of a saved audience; 0 for others.
@@ -58,8 +61,8 @@ type Audience struct {
 	// The validation error of the definition. The last valid definition applies until it is fixed. If
 	// the node has none, nobody enters or leaves.
 	Error string `protobuf:"bytes,17,opt,name=error,proto3" json:"error,omitempty"`
-	// own_rhythm if the rule estimates from the customer's own gaps between shopping days when the
-	// customer returns; model if it reads the score of a model; empty if it reads facts only.
+	// model if the rule reads the score of a model; else forecast if it reads return_probability or
+	// money_at_stake; empty if it reads facts only.
 	Basis string `protobuf:"bytes,18,opt,name=basis,proto3" json:"basis,omitempty"`
 	// Names in the rule that no customer has, each with the nearest known name; set by SaveAudience.
 	Warnings      []string `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`
@@ -135,6 +138,13 @@ func (x *Audience) GetStay() string {
 func (x *Audience) GetReentry() string {
 	if x != nil {
 		return x.Reentry
+	}
+	return ""
+}
+
+func (x *Audience) GetOrder() string {
+	if x != nil {
+		return x.Order
 	}
 	return ""
 }
@@ -360,7 +370,9 @@ type SaveAudienceRequest struct {
 	// When a customer who has left may enter again, as in Audience; empty means always.
 	Reentry string `protobuf:"bytes,6,opt,name=reentry,proto3" json:"reentry,omitempty"`
 	// Replace only this generation, or fail with ABORTED (409); if unset, replace any.
-	Generation    *uint64 `protobuf:"varint,7,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
+	Generation *uint64 `protobuf:"varint,7,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
+	// The default order of the members, as in Audience.
+	Order         string `protobuf:"bytes,8,opt,name=order,proto3" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -442,6 +454,13 @@ func (x *SaveAudienceRequest) GetGeneration() uint64 {
 		return *x.Generation
 	}
 	return 0
+}
+
+func (x *SaveAudienceRequest) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
 }
 
 type DeleteAudienceRequest struct {
@@ -673,8 +692,8 @@ func (x *TestAudienceResponse) GetWarnings() []string {
 type ListAudienceCustomersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// A numeric expression to sort by, descending; append " asc" for ascending. Empty means by shard
-	// and ID.
+	// A numeric expression to sort by, descending; append " asc" for ascending. Empty means the
+	// order of the audience.
 	Order string `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
 	// The maximum number of customers, up to 2,000; 0 means 100.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -1505,14 +1524,15 @@ var File_footfall_v1_audience_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\n" +
-	"\x1afootfall/v1/audience.proto\x12\vfootfall.v1\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x03\n" +
+	"\x1afootfall/v1/audience.proto\x12\vfootfall.v1\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdc\x03\n" +
 	"\bAudience\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12 \n" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12\x14\n" +
 	"\x05where\x18\x04 \x01(\tR\x05where\x12\x12\n" +
 	"\x04stay\x18\x05 \x01(\tR\x04stay\x12\x18\n" +
-	"\areentry\x18\x06 \x01(\tR\areentry\x12\x16\n" +
+	"\areentry\x18\x06 \x01(\tR\areentry\x12\x14\n" +
+	"\x05order\x18\a \x01(\tR\x05order\x12\x16\n" +
 	"\x06source\x18\n" +
 	" \x01(\tR\x06source\x12\x1e\n" +
 	"\n" +
@@ -1533,7 +1553,7 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\taudiences\x18\x01 \x03(\v2\x15.footfall.v1.AudienceR\taudiences\x12\x18\n" +
 	"\amissing\x18\x02 \x03(\rR\amissing\"(\n" +
 	"\x12GetAudienceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xd9\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xef\x01\n" +
 	"\x13SaveAudienceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12 \n" +
@@ -1543,7 +1563,8 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\areentry\x18\x06 \x01(\tR\areentry\x12#\n" +
 	"\n" +
 	"generation\x18\a \x01(\x04H\x00R\n" +
-	"generation\x88\x01\x01B\r\n" +
+	"generation\x88\x01\x01\x12\x14\n" +
+	"\x05order\x18\b \x01(\tR\x05orderB\r\n" +
 	"\v_generation\"+\n" +
 	"\x15DeleteAudienceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x18\n" +

@@ -91,10 +91,8 @@ type CheckpointMeta struct {
 	EvaluateAll bool `protobuf:"varint,31,opt,name=evaluate_all,json=evaluateAll,proto3" json:"evaluate_all,omitempty"`
 	// Whether that evaluation also recounts the members in evaluated.
 	CountMembers bool `protobuf:"varint,32,opt,name=count_members,json=countMembers,proto3" json:"count_members,omitempty"`
-	// The gaps between the shopping days of all customers (expression.Gaps), and how many customers
-	// they are from.
-	Gaps          []uint64 `protobuf:"varint,33,rep,packed,name=gaps,proto3" json:"gaps,omitempty"`
-	GapsCustomers uint64   `protobuf:"varint,34,opt,name=gaps_customers,json=gapsCustomers,proto3" json:"gaps_customers,omitempty"`
+	// The number of customers at the last evaluation of all.
+	ComparedCustomers uint64 `protobuf:"varint,34,opt,name=compared_customers,json=comparedCustomers,proto3" json:"compared_customers,omitempty"`
 	// The purposes of destinations whose consents the memberships track.
 	Purposes []string `protobuf:"bytes,40,rep,name=purposes,proto3" json:"purposes,omitempty"`
 	// The last resynchronisation; not set if there was none.
@@ -378,16 +376,9 @@ func (x *CheckpointMeta) GetCountMembers() bool {
 	return false
 }
 
-func (x *CheckpointMeta) GetGaps() []uint64 {
+func (x *CheckpointMeta) GetComparedCustomers() uint64 {
 	if x != nil {
-		return x.Gaps
-	}
-	return nil
-}
-
-func (x *CheckpointMeta) GetGapsCustomers() uint64 {
-	if x != nil {
-		return x.GapsCustomers
+		return x.ComparedCustomers
 	}
 	return 0
 }
@@ -1449,7 +1440,7 @@ var File_footfall_v1_checkpoint_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xb8\f\n" +
+	"\x1cfootfall/v1/checkpoint.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\"\xb2\f\n" +
 	"\x0eCheckpointMeta\x12\x1f\n" +
 	"\vnext_offset\x18\x01 \x01(\x04R\n" +
 	"nextOffset\x12\x10\n" +
@@ -1490,14 +1481,13 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\tundecided\x18\x1d \x03(\tR\tundecided\x12)\n" +
 	"\x10undecided_causes\x18\x1e \x01(\fR\x0fundecidedCauses\x12!\n" +
 	"\fevaluate_all\x18\x1f \x01(\bR\vevaluateAll\x12#\n" +
-	"\rcount_members\x18  \x01(\bR\fcountMembers\x12\x12\n" +
-	"\x04gaps\x18! \x03(\x04R\x04gaps\x12%\n" +
-	"\x0egaps_customers\x18\" \x01(\x04R\rgapsCustomers\x12\x1a\n" +
+	"\rcount_members\x18  \x01(\bR\fcountMembers\x12-\n" +
+	"\x12compared_customers\x18\" \x01(\x04R\x11comparedCustomers\x12\x1a\n" +
 	"\bpurposes\x18( \x03(\tR\bpurposes\x12+\n" +
 	"\x06resync\x18) \x01(\v2\x13.footfall.v1.ResyncR\x06resync\x1a?\n" +
 	"\x11PendingLinksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b!\x10\"\"w\n" +
 	"\x11EvaluatedAudience\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x06R\x06digest\x12\x1c\n" +

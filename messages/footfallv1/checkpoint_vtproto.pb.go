@@ -115,34 +115,12 @@ func (m *CheckpointMeta) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			dAtA[i] = 0x9a
 		}
 	}
-	if m.GapsCustomers != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.GapsCustomers))
+	if m.ComparedCustomers != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ComparedCustomers))
 		i--
 		dAtA[i] = 0x2
 		i--
 		dAtA[i] = 0x90
-	}
-	if len(m.Gaps) > 0 {
-		var pksize2 int
-		for _, num := range m.Gaps {
-			pksize2 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize2
-		j1 := i
-		for _, num := range m.Gaps {
-			for num >= 1<<7 {
-				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j1++
-			}
-			dAtA[j1] = uint8(num)
-			j1++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
-		i--
-		dAtA[i] = 0x2
-		i--
-		dAtA[i] = 0x8a
 	}
 	if m.CountMembers {
 		i--
@@ -1471,15 +1449,8 @@ func (m *CheckpointMeta) SizeVT() (n int) {
 	if m.CountMembers {
 		n += 3
 	}
-	if len(m.Gaps) > 0 {
-		l = 0
-		for _, e := range m.Gaps {
-			l += protohelpers.SizeOfVarint(uint64(e))
-		}
-		n += 2 + protohelpers.SizeOfVarint(uint64(l)) + l
-	}
-	if m.GapsCustomers != 0 {
-		n += 2 + protohelpers.SizeOfVarint(uint64(m.GapsCustomers))
+	if m.ComparedCustomers != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.ComparedCustomers))
 	}
 	if len(m.PendingLinks) > 0 {
 		for k, v := range m.PendingLinks {
@@ -2753,87 +2724,11 @@ func (m *CheckpointMeta) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.CountMembers = bool(v != 0)
-		case 33:
-			if wireType == 0 {
-				var v uint64
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					v |= uint64(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				m.Gaps = append(m.Gaps, v)
-			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
-				}
-				var elementCount int
-				var count int
-				for _, integer := range dAtA[iNdEx:postIndex] {
-					if integer < 128 {
-						count++
-					}
-				}
-				elementCount = count
-				if elementCount != 0 && len(m.Gaps) == 0 {
-					m.Gaps = make([]uint64, 0, elementCount)
-				}
-				for iNdEx < postIndex {
-					var v uint64
-					for shift := uint(0); ; shift += 7 {
-						if shift >= 64 {
-							return protohelpers.ErrIntOverflow
-						}
-						if iNdEx >= l {
-							return io.ErrUnexpectedEOF
-						}
-						b := dAtA[iNdEx]
-						iNdEx++
-						v |= uint64(b&0x7F) << shift
-						if b < 0x80 {
-							break
-						}
-					}
-					m.Gaps = append(m.Gaps, v)
-				}
-			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field Gaps", wireType)
-			}
 		case 34:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field GapsCustomers", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field ComparedCustomers", wireType)
 			}
-			m.GapsCustomers = 0
+			m.ComparedCustomers = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -2843,7 +2738,7 @@ func (m *CheckpointMeta) UnmarshalVT(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				m.GapsCustomers |= uint64(b&0x7F) << shift
+				m.ComparedCustomers |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -236,9 +236,12 @@ type Customer struct {
 	// Unlike features, which are the inputs of models, these values have no upper limit.
 	Rhythm *Rhythm `protobuf:"bytes,22,opt,name=rhythm,proto3" json:"rhythm,omitempty"`
 	// The products in the cart.
-	Cart          []*CartItem `protobuf:"bytes,23,rep,name=cart,proto3" json:"cart,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Cart []*CartItem `protobuf:"bytes,23,rep,name=cart,proto3" json:"cart,omitempty"`
+	// The chance of coming back. Not set without an order, for a shared ID, and until the shop's
+	// forecasts are fitted, a few seconds after its first orders.
+	ReturnForecast *ReturnForecast `protobuf:"bytes,30,opt,name=return_forecast,json=returnForecast,proto3" json:"return_forecast,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Customer) Reset() {
@@ -425,6 +428,88 @@ func (x *Customer) GetCart() []*CartItem {
 	return nil
 }
 
+func (x *Customer) GetReturnForecast() *ReturnForecast {
+	if x != nil {
+		return x.ReturnForecast
+	}
+	return nil
+}
+
+// ReturnForecast has the values of return_probability and money_at_stake in expressions.
+type ReturnForecast struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The chance of an order within horizon_days, from 0 to 1.
+	ReturnProbability float64 `protobuf:"fixed64,1,opt,name=return_probability,json=returnProbability,proto3" json:"return_probability,omitempty"`
+	// The period of the forecast: the shop's horizon.
+	HorizonDays uint32 `protobuf:"varint,2,opt,name=horizon_days,json=horizonDays,proto3" json:"horizon_days,omitempty"`
+	// The customer's usual spend in such a period times the chance of no order, as a decimal.
+	MoneyAtStake string `protobuf:"bytes,3,opt,name=money_at_stake,json=moneyAtStake,proto3" json:"money_at_stake,omitempty"`
+	// model: 1 minus the customer's score of churn_risk. fit: from the model that the node has fitted
+	// to this shop. assumption: mostly from what is typical for shops, because fewer than 100 of this
+	// shop's customers have come back.
+	Source        string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReturnForecast) Reset() {
+	*x = ReturnForecast{}
+	mi := &file_footfall_v1_query_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReturnForecast) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReturnForecast) ProtoMessage() {}
+
+func (x *ReturnForecast) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReturnForecast.ProtoReflect.Descriptor instead.
+func (*ReturnForecast) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ReturnForecast) GetReturnProbability() float64 {
+	if x != nil {
+		return x.ReturnProbability
+	}
+	return 0
+}
+
+func (x *ReturnForecast) GetHorizonDays() uint32 {
+	if x != nil {
+		return x.HorizonDays
+	}
+	return 0
+}
+
+func (x *ReturnForecast) GetMoneyAtStake() string {
+	if x != nil {
+		return x.MoneyAtStake
+	}
+	return ""
+}
+
+func (x *ReturnForecast) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
 // Rhythm compares the time since a customer's last order with the usual time between orders.
 type Rhythm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -440,7 +525,7 @@ type Rhythm struct {
 
 func (x *Rhythm) Reset() {
 	*x = Rhythm{}
-	mi := &file_footfall_v1_query_proto_msgTypes[3]
+	mi := &file_footfall_v1_query_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +537,7 @@ func (x *Rhythm) String() string {
 func (*Rhythm) ProtoMessage() {}
 
 func (x *Rhythm) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[3]
+	mi := &file_footfall_v1_query_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +550,7 @@ func (x *Rhythm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rhythm.ProtoReflect.Descriptor instead.
 func (*Rhythm) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Rhythm) GetRecencyDays() float64 {
@@ -504,7 +589,7 @@ type CartItem struct {
 
 func (x *CartItem) Reset() {
 	*x = CartItem{}
-	mi := &file_footfall_v1_query_proto_msgTypes[4]
+	mi := &file_footfall_v1_query_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -516,7 +601,7 @@ func (x *CartItem) String() string {
 func (*CartItem) ProtoMessage() {}
 
 func (x *CartItem) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[4]
+	mi := &file_footfall_v1_query_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -529,7 +614,7 @@ func (x *CartItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CartItem.ProtoReflect.Descriptor instead.
 func (*CartItem) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CartItem) GetProductId() string {
@@ -566,7 +651,7 @@ type ListOrdersRequest struct {
 
 func (x *ListOrdersRequest) Reset() {
 	*x = ListOrdersRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[5]
+	mi := &file_footfall_v1_query_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +663,7 @@ func (x *ListOrdersRequest) String() string {
 func (*ListOrdersRequest) ProtoMessage() {}
 
 func (x *ListOrdersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[5]
+	mi := &file_footfall_v1_query_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +676,7 @@ func (x *ListOrdersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOrdersRequest.ProtoReflect.Descriptor instead.
 func (*ListOrdersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListOrdersRequest) GetCustomerId() string {
@@ -632,7 +717,7 @@ type ListOrdersResponse struct {
 
 func (x *ListOrdersResponse) Reset() {
 	*x = ListOrdersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[6]
+	mi := &file_footfall_v1_query_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -644,7 +729,7 @@ func (x *ListOrdersResponse) String() string {
 func (*ListOrdersResponse) ProtoMessage() {}
 
 func (x *ListOrdersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[6]
+	mi := &file_footfall_v1_query_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -657,7 +742,7 @@ func (x *ListOrdersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOrdersResponse.ProtoReflect.Descriptor instead.
 func (*ListOrdersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListOrdersResponse) GetCustomerId() string {
@@ -721,7 +806,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_footfall_v1_query_proto_msgTypes[7]
+	mi := &file_footfall_v1_query_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -733,7 +818,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[7]
+	mi := &file_footfall_v1_query_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -746,7 +831,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Order) GetOrderId() string {
@@ -856,7 +941,7 @@ type OrderLine struct {
 
 func (x *OrderLine) Reset() {
 	*x = OrderLine{}
-	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	mi := &file_footfall_v1_query_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -868,7 +953,7 @@ func (x *OrderLine) String() string {
 func (*OrderLine) ProtoMessage() {}
 
 func (x *OrderLine) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[8]
+	mi := &file_footfall_v1_query_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -881,7 +966,7 @@ func (x *OrderLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderLine.ProtoReflect.Descriptor instead.
 func (*OrderLine) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *OrderLine) GetProductId() string {
@@ -957,7 +1042,7 @@ type Forecast struct {
 
 func (x *Forecast) Reset() {
 	*x = Forecast{}
-	mi := &file_footfall_v1_query_proto_msgTypes[9]
+	mi := &file_footfall_v1_query_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1054,7 @@ func (x *Forecast) String() string {
 func (*Forecast) ProtoMessage() {}
 
 func (x *Forecast) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[9]
+	mi := &file_footfall_v1_query_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1067,7 @@ func (x *Forecast) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forecast.ProtoReflect.Descriptor instead.
 func (*Forecast) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Forecast) GetOrders() float64 {
@@ -1059,7 +1144,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_footfall_v1_query_proto_msgTypes[10]
+	mi := &file_footfall_v1_query_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1156,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[10]
+	mi := &file_footfall_v1_query_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1169,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Membership) GetAudience() string {
@@ -1171,7 +1256,7 @@ type ListCustomersRequest struct {
 
 func (x *ListCustomersRequest) Reset() {
 	*x = ListCustomersRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[11]
+	mi := &file_footfall_v1_query_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1183,7 +1268,7 @@ func (x *ListCustomersRequest) String() string {
 func (*ListCustomersRequest) ProtoMessage() {}
 
 func (x *ListCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[11]
+	mi := &file_footfall_v1_query_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1196,7 +1281,7 @@ func (x *ListCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCustomersRequest.ProtoReflect.Descriptor instead.
 func (*ListCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListCustomersRequest) GetWhere() string {
@@ -1275,7 +1360,7 @@ type ListCustomersResponse struct {
 
 func (x *ListCustomersResponse) Reset() {
 	*x = ListCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[12]
+	mi := &file_footfall_v1_query_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1372,7 @@ func (x *ListCustomersResponse) String() string {
 func (*ListCustomersResponse) ProtoMessage() {}
 
 func (x *ListCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[12]
+	mi := &file_footfall_v1_query_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1385,7 @@ func (x *ListCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCustomersResponse.ProtoReflect.Descriptor instead.
 func (*ListCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListCustomersResponse) GetCustomers() []*ListedCustomer {
@@ -1369,7 +1454,7 @@ type ListedCustomer struct {
 
 func (x *ListedCustomer) Reset() {
 	*x = ListedCustomer{}
-	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	mi := &file_footfall_v1_query_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1466,7 @@ func (x *ListedCustomer) String() string {
 func (*ListedCustomer) ProtoMessage() {}
 
 func (x *ListedCustomer) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	mi := &file_footfall_v1_query_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1479,7 @@ func (x *ListedCustomer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedCustomer.ProtoReflect.Descriptor instead.
 func (*ListedCustomer) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListedCustomer) GetCustomerId() string {
@@ -1485,7 +1570,7 @@ type ListCursor struct {
 
 func (x *ListCursor) Reset() {
 	*x = ListCursor{}
-	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	mi := &file_footfall_v1_query_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1582,7 @@ func (x *ListCursor) String() string {
 func (*ListCursor) ProtoMessage() {}
 
 func (x *ListCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	mi := &file_footfall_v1_query_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1595,7 @@ func (x *ListCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCursor.ProtoReflect.Descriptor instead.
 func (*ListCursor) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListCursor) GetRank() float64 {
@@ -1543,7 +1628,7 @@ type SelectCustomersResponse struct {
 
 func (x *SelectCustomersResponse) Reset() {
 	*x = SelectCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	mi := &file_footfall_v1_query_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1640,7 @@ func (x *SelectCustomersResponse) String() string {
 func (*SelectCustomersResponse) ProtoMessage() {}
 
 func (x *SelectCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	mi := &file_footfall_v1_query_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1653,7 @@ func (x *SelectCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelectCustomersResponse.ProtoReflect.Descriptor instead.
 func (*SelectCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SelectCustomersResponse) GetCustomers() []*ListedCustomer {
@@ -1610,7 +1695,7 @@ type GetSalesRequest struct {
 
 func (x *GetSalesRequest) Reset() {
 	*x = GetSalesRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[16]
+	mi := &file_footfall_v1_query_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1707,7 @@ func (x *GetSalesRequest) String() string {
 func (*GetSalesRequest) ProtoMessage() {}
 
 func (x *GetSalesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[16]
+	mi := &file_footfall_v1_query_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1720,7 @@ func (x *GetSalesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSalesRequest.ProtoReflect.Descriptor instead.
 func (*GetSalesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetSalesRequest) GetDays() uint32 {
@@ -1660,7 +1745,7 @@ type Sales struct {
 
 func (x *Sales) Reset() {
 	*x = Sales{}
-	mi := &file_footfall_v1_query_proto_msgTypes[17]
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1672,7 +1757,7 @@ func (x *Sales) String() string {
 func (*Sales) ProtoMessage() {}
 
 func (x *Sales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[17]
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1685,7 +1770,7 @@ func (x *Sales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sales.ProtoReflect.Descriptor instead.
 func (*Sales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Sales) GetDays() []*DaySales {
@@ -1718,7 +1803,7 @@ type GetShopRequest struct {
 
 func (x *GetShopRequest) Reset() {
 	*x = GetShopRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1730,7 +1815,7 @@ func (x *GetShopRequest) String() string {
 func (*GetShopRequest) ProtoMessage() {}
 
 func (x *GetShopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1743,7 +1828,7 @@ func (x *GetShopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShopRequest.ProtoReflect.Descriptor instead.
 func (*GetShopRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
 }
 
 // Shop has the periods and amounts that forecasts, training and built-in audiences follow. They
@@ -1782,7 +1867,7 @@ type Shop struct {
 
 func (x *Shop) Reset() {
 	*x = Shop{}
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1794,7 +1879,7 @@ func (x *Shop) String() string {
 func (*Shop) ProtoMessage() {}
 
 func (x *Shop) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1807,7 +1892,7 @@ func (x *Shop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shop.ProtoReflect.Descriptor instead.
 func (*Shop) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Shop) GetCycleDays() uint32 {
@@ -1911,7 +1996,7 @@ type DaySales struct {
 
 func (x *DaySales) Reset() {
 	*x = DaySales{}
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2008,7 @@ func (x *DaySales) String() string {
 func (*DaySales) ProtoMessage() {}
 
 func (x *DaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2021,7 @@ func (x *DaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DaySales.ProtoReflect.Descriptor instead.
 func (*DaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DaySales) GetDate() string {
@@ -1984,7 +2069,7 @@ type ConsentState struct {
 
 func (x *ConsentState) Reset() {
 	*x = ConsentState{}
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1996,7 +2081,7 @@ func (x *ConsentState) String() string {
 func (*ConsentState) ProtoMessage() {}
 
 func (x *ConsentState) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2009,7 +2094,7 @@ func (x *ConsentState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsentState.ProtoReflect.Descriptor instead.
 func (*ConsentState) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ConsentState) GetPurpose() string {
@@ -2056,7 +2141,7 @@ type BusyDay struct {
 
 func (x *BusyDay) Reset() {
 	*x = BusyDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2153,7 @@ func (x *BusyDay) String() string {
 func (*BusyDay) ProtoMessage() {}
 
 func (x *BusyDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2166,7 @@ func (x *BusyDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BusyDay.ProtoReflect.Descriptor instead.
 func (*BusyDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BusyDay) GetDate() string {
@@ -2129,7 +2214,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2141,7 +2226,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2154,7 +2239,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Explanation) GetModel() string {
@@ -2221,7 +2306,7 @@ type ExplanationReason struct {
 
 func (x *ExplanationReason) Reset() {
 	*x = ExplanationReason{}
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2318,7 @@ func (x *ExplanationReason) String() string {
 func (*ExplanationReason) ProtoMessage() {}
 
 func (x *ExplanationReason) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2331,7 @@ func (x *ExplanationReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplanationReason.ProtoReflect.Descriptor instead.
 func (*ExplanationReason) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExplanationReason) GetTopic() string {
@@ -2290,7 +2375,7 @@ type ShoppingDay struct {
 
 func (x *ShoppingDay) Reset() {
 	*x = ShoppingDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2387,7 @@ func (x *ShoppingDay) String() string {
 func (*ShoppingDay) ProtoMessage() {}
 
 func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2400,7 @@ func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShoppingDay.ProtoReflect.Descriptor instead.
 func (*ShoppingDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ShoppingDay) GetAgeDays() float64 {
@@ -2380,7 +2465,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2477,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2490,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Score) GetModel() string {
@@ -2503,7 +2588,7 @@ type Lifetime struct {
 
 func (x *Lifetime) Reset() {
 	*x = Lifetime{}
-	mi := &file_footfall_v1_query_proto_msgTypes[27]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2515,7 +2600,7 @@ func (x *Lifetime) String() string {
 func (*Lifetime) ProtoMessage() {}
 
 func (x *Lifetime) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[27]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2528,7 +2613,7 @@ func (x *Lifetime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifetime.ProtoReflect.Descriptor instead.
 func (*Lifetime) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{27}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Lifetime) GetEvents() uint64 {
@@ -2648,7 +2733,7 @@ type BatchGetCustomersRequest struct {
 
 func (x *BatchGetCustomersRequest) Reset() {
 	*x = BatchGetCustomersRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[28]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2660,7 +2745,7 @@ func (x *BatchGetCustomersRequest) String() string {
 func (*BatchGetCustomersRequest) ProtoMessage() {}
 
 func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[28]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +2758,7 @@ func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersRequest.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{28}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *BatchGetCustomersRequest) GetCustomerIds() []string {
@@ -2703,7 +2788,7 @@ type BatchGetCustomersResponse struct {
 
 func (x *BatchGetCustomersResponse) Reset() {
 	*x = BatchGetCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[29]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2800,7 @@ func (x *BatchGetCustomersResponse) String() string {
 func (*BatchGetCustomersResponse) ProtoMessage() {}
 
 func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[29]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2813,7 @@ func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersResponse.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{29}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *BatchGetCustomersResponse) GetCustomers() []*Customer {
@@ -2756,7 +2841,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[30]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2768,7 +2853,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[30]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2781,7 +2866,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{30}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetHistoryRequest) GetCustomerId() string {
@@ -2820,7 +2905,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_footfall_v1_query_proto_msgTypes[31]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +2917,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[31]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +2930,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{31}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *HistoryEntry) GetOffset() int64 {
@@ -2903,7 +2988,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[32]
+	mi := &file_footfall_v1_query_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2915,7 +3000,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[32]
+	mi := &file_footfall_v1_query_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2928,7 +3013,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{32}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetHistoryResponse) GetEntries() []*HistoryEntry {
@@ -2958,7 +3043,7 @@ type EraseCustomerRequest struct {
 
 func (x *EraseCustomerRequest) Reset() {
 	*x = EraseCustomerRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[33]
+	mi := &file_footfall_v1_query_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2970,7 +3055,7 @@ func (x *EraseCustomerRequest) String() string {
 func (*EraseCustomerRequest) ProtoMessage() {}
 
 func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[33]
+	mi := &file_footfall_v1_query_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2983,7 +3068,7 @@ func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseCustomerRequest.ProtoReflect.Descriptor instead.
 func (*EraseCustomerRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{33}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *EraseCustomerRequest) GetCustomerId() string {
@@ -3024,7 +3109,7 @@ type EraseReceipt struct {
 
 func (x *EraseReceipt) Reset() {
 	*x = EraseReceipt{}
-	mi := &file_footfall_v1_query_proto_msgTypes[34]
+	mi := &file_footfall_v1_query_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3121,7 @@ func (x *EraseReceipt) String() string {
 func (*EraseReceipt) ProtoMessage() {}
 
 func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[34]
+	mi := &file_footfall_v1_query_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3134,7 @@ func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseReceipt.ProtoReflect.Descriptor instead.
 func (*EraseReceipt) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{34}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *EraseReceipt) GetCustomerId() string {
@@ -3100,7 +3185,7 @@ type DataLocation struct {
 
 func (x *DataLocation) Reset() {
 	*x = DataLocation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[35]
+	mi := &file_footfall_v1_query_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3197,7 @@ func (x *DataLocation) String() string {
 func (*DataLocation) ProtoMessage() {}
 
 func (x *DataLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[35]
+	mi := &file_footfall_v1_query_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3210,7 @@ func (x *DataLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataLocation.ProtoReflect.Descriptor instead.
 func (*DataLocation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{35}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DataLocation) GetName() string {
@@ -3183,7 +3268,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bstale_ms\x18\x03 \x01(\x03R\astaleMs\x12\x1d\n" +
 	"\apartial\x18\x04 \x01(\bH\x00R\apartial\x88\x01\x01B\n" +
 	"\n" +
-	"\b_partial\"\x85\t\n" +
+	"\b_partial\"\xcb\t\n" +
 	"\bCustomer\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12\x14\n" +
@@ -3209,13 +3294,19 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\tnext_year\x18\x14 \x01(\v2\x15.footfall.v1.ForecastR\bnextYear\x12\x16\n" +
 	"\x06shared\x18\x15 \x01(\bR\x06shared\x12+\n" +
 	"\x06rhythm\x18\x16 \x01(\v2\x13.footfall.v1.RhythmR\x06rhythm\x12)\n" +
-	"\x04cart\x18\x17 \x03(\v2\x15.footfall.v1.CartItemR\x04cart\x1a;\n" +
+	"\x04cart\x18\x17 \x03(\v2\x15.footfall.v1.CartItemR\x04cart\x12D\n" +
+	"\x0freturn_forecast\x18\x1e \x01(\v2\x1b.footfall.v1.ReturnForecastR\x0ereturnForecast\x1a;\n" +
 	"\rFeaturesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x01\n" +
+	"\x0eReturnForecast\x12-\n" +
+	"\x12return_probability\x18\x01 \x01(\x01R\x11returnProbability\x12!\n" +
+	"\fhorizon_days\x18\x02 \x01(\rR\vhorizonDays\x12$\n" +
+	"\x0emoney_at_stake\x18\x03 \x01(\tR\fmoneyAtStake\x12\x16\n" +
+	"\x06source\x18\x04 \x01(\tR\x06source\"b\n" +
 	"\x06Rhythm\x12!\n" +
 	"\frecency_days\x18\x01 \x01(\x01R\vrecencyDays\x12\x1b\n" +
 	"\tusual_gap\x18\x02 \x01(\x01R\busualGap\x12\x18\n" +
@@ -3492,134 +3583,136 @@ func file_footfall_v1_query_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_query_proto_rawDescData
 }
 
-var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_footfall_v1_query_proto_goTypes = []any{
 	(*GetCustomerRequest)(nil),        // 0: footfall.v1.GetCustomerRequest
 	(*AsOf)(nil),                      // 1: footfall.v1.AsOf
 	(*Customer)(nil),                  // 2: footfall.v1.Customer
-	(*Rhythm)(nil),                    // 3: footfall.v1.Rhythm
-	(*CartItem)(nil),                  // 4: footfall.v1.CartItem
-	(*ListOrdersRequest)(nil),         // 5: footfall.v1.ListOrdersRequest
-	(*ListOrdersResponse)(nil),        // 6: footfall.v1.ListOrdersResponse
-	(*Order)(nil),                     // 7: footfall.v1.Order
-	(*OrderLine)(nil),                 // 8: footfall.v1.OrderLine
-	(*Forecast)(nil),                  // 9: footfall.v1.Forecast
-	(*Membership)(nil),                // 10: footfall.v1.Membership
-	(*ListCustomersRequest)(nil),      // 11: footfall.v1.ListCustomersRequest
-	(*ListCustomersResponse)(nil),     // 12: footfall.v1.ListCustomersResponse
-	(*ListedCustomer)(nil),            // 13: footfall.v1.ListedCustomer
-	(*ListCursor)(nil),                // 14: footfall.v1.ListCursor
-	(*SelectCustomersResponse)(nil),   // 15: footfall.v1.SelectCustomersResponse
-	(*GetSalesRequest)(nil),           // 16: footfall.v1.GetSalesRequest
-	(*Sales)(nil),                     // 17: footfall.v1.Sales
-	(*GetShopRequest)(nil),            // 18: footfall.v1.GetShopRequest
-	(*Shop)(nil),                      // 19: footfall.v1.Shop
-	(*DaySales)(nil),                  // 20: footfall.v1.DaySales
-	(*ConsentState)(nil),              // 21: footfall.v1.ConsentState
-	(*BusyDay)(nil),                   // 22: footfall.v1.BusyDay
-	(*Explanation)(nil),               // 23: footfall.v1.Explanation
-	(*ExplanationReason)(nil),         // 24: footfall.v1.ExplanationReason
-	(*ShoppingDay)(nil),               // 25: footfall.v1.ShoppingDay
-	(*Score)(nil),                     // 26: footfall.v1.Score
-	(*Lifetime)(nil),                  // 27: footfall.v1.Lifetime
-	(*BatchGetCustomersRequest)(nil),  // 28: footfall.v1.BatchGetCustomersRequest
-	(*BatchGetCustomersResponse)(nil), // 29: footfall.v1.BatchGetCustomersResponse
-	(*GetHistoryRequest)(nil),         // 30: footfall.v1.GetHistoryRequest
-	(*HistoryEntry)(nil),              // 31: footfall.v1.HistoryEntry
-	(*GetHistoryResponse)(nil),        // 32: footfall.v1.GetHistoryResponse
-	(*EraseCustomerRequest)(nil),      // 33: footfall.v1.EraseCustomerRequest
-	(*EraseReceipt)(nil),              // 34: footfall.v1.EraseReceipt
-	(*DataLocation)(nil),              // 35: footfall.v1.DataLocation
-	nil,                               // 36: footfall.v1.Customer.FeaturesEntry
-	nil,                               // 37: footfall.v1.Customer.AttributesEntry
-	nil,                               // 38: footfall.v1.Membership.ValuesEntry
-	nil,                               // 39: footfall.v1.Membership.TextsEntry
-	nil,                               // 40: footfall.v1.ListedCustomer.ValuesEntry
-	nil,                               // 41: footfall.v1.ListedCustomer.TextsEntry
-	nil,                               // 42: footfall.v1.Explanation.ContributionsEntry
-	(*timestamppb.Timestamp)(nil),     // 43: google.protobuf.Timestamp
-	(*Event)(nil),                     // 44: footfall.v1.Event
-	(*GetFavouritesRequest)(nil),      // 45: footfall.v1.GetFavouritesRequest
-	(*RecommendRequest)(nil),          // 46: footfall.v1.RecommendRequest
-	(*ListReportsRequest)(nil),        // 47: footfall.v1.ListReportsRequest
-	(*GetReportRequest)(nil),          // 48: footfall.v1.GetReportRequest
-	(*Favourites)(nil),                // 49: footfall.v1.Favourites
-	(*Recommendations)(nil),           // 50: footfall.v1.Recommendations
-	(*ListReportsResponse)(nil),       // 51: footfall.v1.ListReportsResponse
-	(*Report)(nil),                    // 52: footfall.v1.Report
+	(*ReturnForecast)(nil),            // 3: footfall.v1.ReturnForecast
+	(*Rhythm)(nil),                    // 4: footfall.v1.Rhythm
+	(*CartItem)(nil),                  // 5: footfall.v1.CartItem
+	(*ListOrdersRequest)(nil),         // 6: footfall.v1.ListOrdersRequest
+	(*ListOrdersResponse)(nil),        // 7: footfall.v1.ListOrdersResponse
+	(*Order)(nil),                     // 8: footfall.v1.Order
+	(*OrderLine)(nil),                 // 9: footfall.v1.OrderLine
+	(*Forecast)(nil),                  // 10: footfall.v1.Forecast
+	(*Membership)(nil),                // 11: footfall.v1.Membership
+	(*ListCustomersRequest)(nil),      // 12: footfall.v1.ListCustomersRequest
+	(*ListCustomersResponse)(nil),     // 13: footfall.v1.ListCustomersResponse
+	(*ListedCustomer)(nil),            // 14: footfall.v1.ListedCustomer
+	(*ListCursor)(nil),                // 15: footfall.v1.ListCursor
+	(*SelectCustomersResponse)(nil),   // 16: footfall.v1.SelectCustomersResponse
+	(*GetSalesRequest)(nil),           // 17: footfall.v1.GetSalesRequest
+	(*Sales)(nil),                     // 18: footfall.v1.Sales
+	(*GetShopRequest)(nil),            // 19: footfall.v1.GetShopRequest
+	(*Shop)(nil),                      // 20: footfall.v1.Shop
+	(*DaySales)(nil),                  // 21: footfall.v1.DaySales
+	(*ConsentState)(nil),              // 22: footfall.v1.ConsentState
+	(*BusyDay)(nil),                   // 23: footfall.v1.BusyDay
+	(*Explanation)(nil),               // 24: footfall.v1.Explanation
+	(*ExplanationReason)(nil),         // 25: footfall.v1.ExplanationReason
+	(*ShoppingDay)(nil),               // 26: footfall.v1.ShoppingDay
+	(*Score)(nil),                     // 27: footfall.v1.Score
+	(*Lifetime)(nil),                  // 28: footfall.v1.Lifetime
+	(*BatchGetCustomersRequest)(nil),  // 29: footfall.v1.BatchGetCustomersRequest
+	(*BatchGetCustomersResponse)(nil), // 30: footfall.v1.BatchGetCustomersResponse
+	(*GetHistoryRequest)(nil),         // 31: footfall.v1.GetHistoryRequest
+	(*HistoryEntry)(nil),              // 32: footfall.v1.HistoryEntry
+	(*GetHistoryResponse)(nil),        // 33: footfall.v1.GetHistoryResponse
+	(*EraseCustomerRequest)(nil),      // 34: footfall.v1.EraseCustomerRequest
+	(*EraseReceipt)(nil),              // 35: footfall.v1.EraseReceipt
+	(*DataLocation)(nil),              // 36: footfall.v1.DataLocation
+	nil,                               // 37: footfall.v1.Customer.FeaturesEntry
+	nil,                               // 38: footfall.v1.Customer.AttributesEntry
+	nil,                               // 39: footfall.v1.Membership.ValuesEntry
+	nil,                               // 40: footfall.v1.Membership.TextsEntry
+	nil,                               // 41: footfall.v1.ListedCustomer.ValuesEntry
+	nil,                               // 42: footfall.v1.ListedCustomer.TextsEntry
+	nil,                               // 43: footfall.v1.Explanation.ContributionsEntry
+	(*timestamppb.Timestamp)(nil),     // 44: google.protobuf.Timestamp
+	(*Event)(nil),                     // 45: footfall.v1.Event
+	(*GetFavouritesRequest)(nil),      // 46: footfall.v1.GetFavouritesRequest
+	(*RecommendRequest)(nil),          // 47: footfall.v1.RecommendRequest
+	(*ListReportsRequest)(nil),        // 48: footfall.v1.ListReportsRequest
+	(*GetReportRequest)(nil),          // 49: footfall.v1.GetReportRequest
+	(*Favourites)(nil),                // 50: footfall.v1.Favourites
+	(*Recommendations)(nil),           // 51: footfall.v1.Recommendations
+	(*ListReportsResponse)(nil),       // 52: footfall.v1.ListReportsResponse
+	(*Report)(nil),                    // 53: footfall.v1.Report
 }
 var file_footfall_v1_query_proto_depIdxs = []int32{
-	43, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
-	43, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
+	44, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
+	44, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
 	1,  // 2: footfall.v1.Customer.as_of:type_name -> footfall.v1.AsOf
-	43, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
-	36, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
-	25, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
-	26, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
-	27, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
-	37, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
-	23, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
-	21, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
-	22, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
-	10, // 12: footfall.v1.Customer.audiences:type_name -> footfall.v1.Membership
-	43, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
-	9,  // 14: footfall.v1.Customer.next_year:type_name -> footfall.v1.Forecast
-	3,  // 15: footfall.v1.Customer.rhythm:type_name -> footfall.v1.Rhythm
-	4,  // 16: footfall.v1.Customer.cart:type_name -> footfall.v1.CartItem
-	7,  // 17: footfall.v1.ListOrdersResponse.orders:type_name -> footfall.v1.Order
-	43, // 18: footfall.v1.Order.time:type_name -> google.protobuf.Timestamp
-	8,  // 19: footfall.v1.Order.lines:type_name -> footfall.v1.OrderLine
-	43, // 20: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
-	38, // 21: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
-	39, // 22: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
-	13, // 23: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	43, // 24: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
-	40, // 25: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
-	41, // 26: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
-	13, // 27: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	14, // 28: footfall.v1.SelectCustomersResponse.cursors:type_name -> footfall.v1.ListCursor
-	20, // 29: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
-	43, // 30: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
-	43, // 31: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
-	42, // 32: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
-	24, // 33: footfall.v1.Explanation.reasons:type_name -> footfall.v1.ExplanationReason
-	43, // 34: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
-	43, // 35: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
-	2,  // 36: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
-	44, // 37: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
-	2,  // 38: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
-	31, // 39: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
-	43, // 40: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
-	35, // 41: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
-	0,  // 42: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
-	28, // 43: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
-	30, // 44: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
-	5,  // 45: footfall.v1.CustomerService.ListOrders:input_type -> footfall.v1.ListOrdersRequest
-	45, // 46: footfall.v1.CustomerService.GetFavourites:input_type -> footfall.v1.GetFavouritesRequest
-	46, // 47: footfall.v1.CustomerService.Recommend:input_type -> footfall.v1.RecommendRequest
-	11, // 48: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
-	16, // 49: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
-	18, // 50: footfall.v1.CustomerService.GetShop:input_type -> footfall.v1.GetShopRequest
-	47, // 51: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
-	48, // 52: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
-	33, // 53: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
-	2,  // 54: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
-	29, // 55: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
-	32, // 56: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
-	6,  // 57: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
-	49, // 58: footfall.v1.CustomerService.GetFavourites:output_type -> footfall.v1.Favourites
-	50, // 59: footfall.v1.CustomerService.Recommend:output_type -> footfall.v1.Recommendations
-	12, // 60: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
-	17, // 61: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
-	19, // 62: footfall.v1.CustomerService.GetShop:output_type -> footfall.v1.Shop
-	51, // 63: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
-	52, // 64: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
-	34, // 65: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
-	54, // [54:66] is the sub-list for method output_type
-	42, // [42:54] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	44, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
+	37, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
+	26, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
+	27, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
+	28, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
+	38, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
+	24, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
+	22, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
+	23, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
+	11, // 12: footfall.v1.Customer.audiences:type_name -> footfall.v1.Membership
+	44, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
+	10, // 14: footfall.v1.Customer.next_year:type_name -> footfall.v1.Forecast
+	4,  // 15: footfall.v1.Customer.rhythm:type_name -> footfall.v1.Rhythm
+	5,  // 16: footfall.v1.Customer.cart:type_name -> footfall.v1.CartItem
+	3,  // 17: footfall.v1.Customer.return_forecast:type_name -> footfall.v1.ReturnForecast
+	8,  // 18: footfall.v1.ListOrdersResponse.orders:type_name -> footfall.v1.Order
+	44, // 19: footfall.v1.Order.time:type_name -> google.protobuf.Timestamp
+	9,  // 20: footfall.v1.Order.lines:type_name -> footfall.v1.OrderLine
+	44, // 21: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
+	39, // 22: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
+	40, // 23: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
+	14, // 24: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
+	44, // 25: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
+	41, // 26: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
+	42, // 27: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
+	14, // 28: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
+	15, // 29: footfall.v1.SelectCustomersResponse.cursors:type_name -> footfall.v1.ListCursor
+	21, // 30: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
+	44, // 31: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
+	44, // 32: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
+	43, // 33: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
+	25, // 34: footfall.v1.Explanation.reasons:type_name -> footfall.v1.ExplanationReason
+	44, // 35: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
+	44, // 36: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
+	2,  // 37: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
+	45, // 38: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
+	2,  // 39: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
+	32, // 40: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
+	44, // 41: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
+	36, // 42: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
+	0,  // 43: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
+	29, // 44: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
+	31, // 45: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
+	6,  // 46: footfall.v1.CustomerService.ListOrders:input_type -> footfall.v1.ListOrdersRequest
+	46, // 47: footfall.v1.CustomerService.GetFavourites:input_type -> footfall.v1.GetFavouritesRequest
+	47, // 48: footfall.v1.CustomerService.Recommend:input_type -> footfall.v1.RecommendRequest
+	12, // 49: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
+	17, // 50: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
+	19, // 51: footfall.v1.CustomerService.GetShop:input_type -> footfall.v1.GetShopRequest
+	48, // 52: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
+	49, // 53: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
+	34, // 54: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
+	2,  // 55: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
+	30, // 56: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
+	33, // 57: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
+	7,  // 58: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
+	50, // 59: footfall.v1.CustomerService.GetFavourites:output_type -> footfall.v1.Favourites
+	51, // 60: footfall.v1.CustomerService.Recommend:output_type -> footfall.v1.Recommendations
+	13, // 61: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
+	18, // 62: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
+	20, // 63: footfall.v1.CustomerService.GetShop:output_type -> footfall.v1.Shop
+	52, // 64: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
+	53, // 65: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
+	35, // 66: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
+	55, // [55:67] is the sub-list for method output_type
+	43, // [43:55] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_query_proto_init() }
@@ -3631,17 +3724,17 @@ func file_footfall_v1_query_proto_init() {
 	file_footfall_v1_recommend_proto_init()
 	file_footfall_v1_report_proto_init()
 	file_footfall_v1_query_proto_msgTypes[1].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[10].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[12].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[11].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[13].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[26].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[14].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_query_proto_rawDesc), len(file_footfall_v1_query_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

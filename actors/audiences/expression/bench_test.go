@@ -10,6 +10,8 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
+	"footfall/behavior/cycle"
+	"footfall/behavior/value"
 )
 
 // shop returns records of customers with about twenty orders a year. One in refunds of them has a
@@ -42,13 +44,13 @@ func shop(n, refunds int, cal *behavior.Calendar) (records []behavior.Record, en
 
 // rules resemble the shipped rules.
 var rules = []string{
-	"return_28 < 0.3 && spend_84 > 200",
+	"return_probability < 0.3 && spend_84 > 200",
 	"overdue > 2 && purchases >= 4",
 	"gap_before_last >= 84 && since(purchase) < days(7) && usual_basket > 50",
 	"purchases == 1",
 	"last_basket > 2.5 * usual_basket && purchases >= 4 && since(purchase) < days(1)",
 	"new_departments > 0 && purchases >= 4",
-	"return_7 > 0.8",
+	"return_probability > 0.8",
 	"purchases == 2 && since(purchase) > days(30)",
 	"since(cart_add) > hours(2) && since(cart_add) < days(2) && since(purchase) > since(cart_add)",
 	"churn_risk > 0.7 && spend_84 > 200",
@@ -58,13 +60,11 @@ var rules = []string{
 
 func BenchmarkFacts(b *testing.B) {
 	cal := calendar(b)
-	gaps := &expression.Gaps{}
+	fitted := value.NewShop(cycle.Settings{})
+	fitted.Returns = value.FitReturns(nil, 0, fitted.Horizons)
 	for _, refunds := range []int{5, 1_000_000} {
 		records, end := shop(20_000, refunds, cal)
-		for _, rec := range records {
-			gaps.Add(rec, cal.Day(end))
-		}
-		for _, which := range [][]string{{"return_28 < 0.3 && spend_84 > 200"}, {"churn_risk > 0.7"}, {"purchases == 1"}, {"spend_84 > 200"}, {"return_28 < 0.3"}, {"last_basket > 100"}, rules} {
+		for _, which := range [][]string{{"return_probability < 0.3 && spend_84 > 200"}, {"churn_risk > 0.7"}, {"purchases == 1"}, {"spend_84 > 200"}, {"return_probability < 0.3"}, {"last_basket > 100"}, rules} {
 			name := which[0]
 			if len(which) > 1 {
 				name = "dozen"
@@ -79,7 +79,7 @@ func BenchmarkFacts(b *testing.B) {
 					needs |= e.Needs()
 				}
 				var f expression.Facts
-				source := expression.Source{Calendar: cal, At: end, Gaps: gaps, Scores: []expression.Score{{Model: "purchase_prediction", Value: .5}, {Model: "churn_risk", Value: .6}}}
+				source := expression.Source{Calendar: cal, At: end, Shop: fitted, Scores: []expression.Score{{Model: "purchase_prediction", Value: .5}, {Model: "churn_risk", Value: .6}}}
 				b.ReportAllocs()
 				n, holds := 0, 0
 				for b.Loop() {

@@ -17,6 +17,8 @@ import (
 
 	"footfall/behavior"
 	"footfall/behavior/behaviortest"
+	"footfall/behavior/cycle"
+	"footfall/behavior/value"
 )
 
 // customers returns the facts of random customers, and the same as variables for cel-go. Missing
@@ -25,7 +27,8 @@ func customers(t *testing.T, rng *rand.Rand, n int) (sources []Source, variables
 	zone, err := time.LoadLocation("Europe/Berlin")
 	require.NoError(t, err)
 	cal := behavior.NewCalendar(zone)
-	gaps := &Gaps{}
+	shop := value.NewShop(cycle.Settings{})
+	shop.Returns = value.FitReturns(nil, 0, shop.Horizons)
 	for range n {
 		g := behaviortest.Generator{Rand: rng, Zone: zone, Shape: behaviortest.Shape(rng.IntN(4)), Customers: []string{"c"}}
 		var rec behavior.Record
@@ -34,17 +37,16 @@ func customers(t *testing.T, rng *rand.Rand, n int) (sources []Source, variables
 			require.NoError(t, behavior.Flatten(ev, &flat))
 			rec, _ = behavior.Apply(rec, &flat, cal)
 		}
-		s := Source{History: behavior.History{Record: rec}, Calendar: cal, At: rec.LastEvent() + rng.Int64N(1<<(20+rng.IntN(15))), Gaps: gaps}
+		s := Source{History: behavior.History{Record: rec}, Calendar: cal, At: rec.LastEvent() + rng.Int64N(1<<(20+rng.IntN(15))), Shop: shop}
 		if rng.IntN(4) > 0 {
 			s.Segment = []string{"regulars", "lapsed"}[rng.IntN(2)]
 		}
 		if rng.IntN(4) > 0 {
-			s.Scores = []Score{{"churn_risk", float64(float32(rng.IntN(1000)) / 1000)}}
+			s.Scores = []Score{{Model: "churn_risk", Value: float64(float32(rng.IntN(1000)) / 1000)}}
 		}
 		if rng.IntN(2) > 0 {
 			s.Audiences = []string{"first_order"}
 		}
-		gaps.Add(rec, cal.Day(s.At))
 		sources = append(sources, s)
 	}
 	for i := range sources {
@@ -373,7 +375,7 @@ func TestNext(t *testing.T) {
 // FuzzCondition compiles and evaluates any text.
 func FuzzCondition(f *testing.F) {
 	for _, text := range []string{
-		"return_28 < 0.3 && !(spend_84 > 200)", `segment in ["a", "b"] || "x" in audiences`, `attributes["x y"].startsWith("a")`, "since(purchase) - days(3) > hours(2.5)",
+		"return_probability < 0.3 && !(spend_84 > 200)", `segment in ["a", "b"] || "x" in audiences`, `attributes["x y"].startsWith("a")`, "since(purchase) - days(3) > hours(2.5)",
 		"has(attributes.a) ? 1 / 0 > 2 : -3 == -purchases", "a = “b", "[1].all(x, x)", "x{y: 1}", "{1: 2}[1]", "1u + b'x'", "", "\n\n(", "days()", "!", "attributes", ".a", "1 in 2",
 		"9223372036854775808 > 1e999", "since()", "double()", "contains('a')", "`a`", "a.b.c()", "true == (false != true)",
 	} {

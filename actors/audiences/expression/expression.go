@@ -86,6 +86,14 @@ func Number(text string, models []string) (*Expression, error) {
 	return &c.Expression, nil
 }
 
+// CutAscending returns the expression of a sort order, and whether the order is ascending.
+func CutAscending(order string) (text string, ascending bool) {
+	if n := len(order) - len(" asc"); n > 0 && order[n:] == " asc" {
+		return order[:n], true
+	}
+	return order, false
+}
+
 // String returns the text of the expression.
 func (e *Expression) String() string { return e.text }
 
@@ -99,6 +107,9 @@ func (e *Expression) Models() []string { return e.scores }
 func (e *Expression) ReadsScores() bool {
 	return len(e.scores) > 0 || slices.Contains(e.Variables(), "segment")
 }
+
+// ReadsReturns reports whether the expression reads return_probability or money_at_stake.
+func (e *Expression) ReadsReturns() bool { return e.needs&needReturns != 0 }
 
 // Audiences returns the names of the audiences whose membership the expression reads.
 func (e *Expression) Audiences() (names []string) {

@@ -34,7 +34,7 @@ func TestErrors(t *testing.T) {
 		"attributes.age > 30":               "line 1, column 1: attributes.age is a text; write double(attributes.age) to compare it with a number",
 		"spend_84":                          "line 1, column 1: spend_84 is a number, not a condition; compare it with something, such as spend_84 > 100",
 		"spend_84 < 0":                      "line 1, column 1: spend_84 < 0 never holds: spend_84 is never below 0",
-		"return_28 > 1.2":                   "line 1, column 1: return_28 > 1.2 never holds: return_28 is between 0 and 1",
+		"return_probability > 1.2":          "line 1, column 1: return_probability > 1.2 never holds: return_probability is between 0 and 1",
 		"purchases >= 0":                    "line 1, column 1: purchases >= 0 always holds: purchases is 0 or a whole number above it",
 		"purchases > 5 &&\n  purchases < 6": "line 2, column 3: the condition never holds: purchases < 6 contradicts the rest",
 		"since(purchase) > days(30) && since(purchase) < days(7)": "line 1, column 31: the condition never holds: since(purchase) < days(7) contradicts the rest",
@@ -72,7 +72,7 @@ func TestAnyModel(t *testing.T) {
 		"spent_84 > .5":         "line 1, column 1: there is no spent_84; did you mean spend_84?",
 		`product_id == "1"`:     "line 1, column 1: there is no product_id; the names are in docs/reference/expressions.md",
 		`email.endsWith(".de")`: "line 1, column 1: there is no email; the names are in docs/reference/expressions.md",
-		"return_30 < 1":         "line 1, column 1: there is no return_30; did you mean return_7 or return_28?",
+		"return_probabilty < 1": "line 1, column 1: there is no return_probabilty; did you mean return_probability?",
 	} {
 		_, err := expression.Condition(text, expression.AnyModel)
 		require.EqualError(t, err, want)
@@ -110,8 +110,8 @@ func TestConditions(t *testing.T) {
 	rec, _ = behavior.Apply(rec, &ev, cal)
 	source := expression.Source{
 		ID: "900", History: behavior.History{Record: rec}, Calendar: cal, At: noon.AddDate(0, 0, 80).UnixMilli(), Segment: "regulars", Audiences: []string{"new_department"},
-		Scores: []expression.Score{{Model: "churn_risk", Value: .75}}, Gaps: &expression.Gaps{},
-		Shop: &value.Shop{Shop: cycle.Shop{Horizons: cycle.Default}, Value: &value.Model{R: 1, Alpha: 10, A: 1, B: 4, P: 6, Q: 4, V: 100}},
+		Scores: []expression.Score{{Model: "churn_risk", Value: .75}},
+		Shop:   &value.Shop{Shop: cycle.Shop{Horizons: cycle.Default}, Value: &value.Model{R: 1, Alpha: 10, A: 1, B: 4, P: 6, Q: 4, V: 100}},
 	}
 	for text, want := range map[string]bool{
 		"churn_risk > 0.7 && spend_84 > 100":                                            true,
@@ -160,40 +160,45 @@ func TestLifetimeFields(t *testing.T) {
 	}
 }
 
-// TestReturn checks the chance of a purchase against one that is counted by hand.
+// TestReturn checks when return_probability comes from the serving model and when from the fit.
 func TestReturn(t *testing.T) {
 	cal := calendar(t)
 	day := func(n int) int64 { return time.Date(2026, 3, n, 12, 0, 0, 0, time.UTC).UnixMilli() }
-	shopper := func(days ...int) (rec behavior.Record) {
-		for _, n := range days {
-			rec, _ = behavior.Apply(rec, &behavior.Event{ID: uint64(n), Revision: 1, Kind: behavior.Purchase, Time: day(n), Spend: 1}, cal)
+	var rec behavior.Record
+	var days []int32
+	for n := 1; n <= 57; n += 7 { // 90 in two horizons
+		rec, _ = behavior.Apply(rec, &behavior.Event{ID: uint64(n), Revision: 1, Kind: behavior.Purchase, Time: day(n), Spend: 100_000}, cal)
+		days = append(days, cal.Day(day(n)))
+	}
+	shop := value.NewShop(cycle.Settings{})
+	shop.Returns = value.FitReturns(nil, 0, shop.Horizons)
+	for name, c := range map[string]struct {
+		model, label string
+		scored, at   int
+		want         string
+	}{
+		"the serving model":     {"churn_risk", "churn_28d", 70, 71, expression.SourceModel},
+		"another period":        {"churn_risk", "churn_91d", 70, 71, expression.SourceAssumption},
+		"another model":         {"my_churn", "churn_28d", 70, 71, expression.SourceAssumption},
+		"before the last order": {"churn_risk", "churn_28d", 56, 57, expression.SourceAssumption},
+		"no longer scored":      {"churn_risk", "churn_28d", 60, 71, expression.SourceAssumption},
+	} {
+		s := expression.Source{History: behavior.History{Record: rec}, Calendar: cal, At: day(c.at), Shop: shop}
+		s.AddScore(c.model, .75, day(c.scored), expression.Meaning{ChurnDays: expression.ChurnDays(c.model, c.label)})
+		want := .25
+		if c.want != expression.SourceModel {
+			want = shop.Returns.ProbabilityOf(days, cal.Day(s.At))
 		}
-		return rec
+		assert.Equal(t, c.want, s.Return().Source, name)
+		for variable, want := range map[string]float64{"return_probability": want, "money_at_stake": (1 - want) * 45} {
+			e, err := expression.Number(variable, nil)
+			require.NoError(t, err)
+			var f expression.Facts
+			f.Load(e.Needs(), &s)
+			got, _ := e.Value(&f)
+			assert.InDelta(t, want, got, 1e-4, "%s: %s", name, variable)
+		}
 	}
-	weekly := shopper(1, 8, 15, 22, 32) // gaps of 7, 7, 7 and 10 days
-	var gaps expression.Gaps
-	for range 1000 {
-		gaps.Add(weekly, cal.Day(day(101)))
-		gaps.Add(shopper(1, 51, 101), cal.Day(day(101))) // gaps of 50 days
-	}
-	value := func(name string, rec behavior.Record, at int64, gaps *expression.Gaps) float64 {
-		e, err := expression.Number(name, nil)
-		require.NoError(t, err)
-		var f expression.Facts
-		f.Load(e.Needs(), &expression.Source{History: behavior.History{Record: rec}, Calendar: cal, At: at, Gaps: gaps})
-		v, ok := e.Value(&f)
-		require.Equal(t, len(rec) > 0, ok)
-		return v
-	}
-	// 8 days after the last purchase: one of the own gaps was at least as long, and it ended within
-	// 7 days. Of the population's gaps, 3,000 that ended were as long and 1,000 that have not;
-	// 1,000 ended within 7 days, and no other one within 28.
-	assert.InDelta(t, (1+3*1./4)/(1+3), value("return_7", weekly, day(40), &gaps), .001)
-	assert.InDelta(t, (1+3*1./4)/(1+3), value("return_28", weekly, day(40), &gaps), .001)
-	// On the day of the purchase: 3,000 of 7,000 gaps ended after 7 days, then 1,000 of 4,000 after
-	// 10.
-	assert.InDelta(t, (4+3*(1-4./7*3/4))/(4+3), value("return_28", weekly, day(32), &gaps), .001)
-	assert.Zero(t, value("return_28", weekly, day(500), &gaps))
-	assert.InDelta(t, .5, value("return_7", shopper(1), day(9), nil), .001) // a new shop
-	value("return_7", nil, day(9), &gaps)
+	assert.Empty(t, (&expression.Source{Calendar: cal, At: day(9), Shop: shop}).Return().Source, "without an order")
+	assert.Empty(t, (&expression.Source{History: behavior.History{Record: rec}, Calendar: cal, At: day(60)}).Return().Source, "without a fit")
 }

@@ -46,19 +46,16 @@ type Source struct {
 	Segment string
 	// Audiences are the names of the customer's audiences.
 	Audiences []string
-	// Gaps has the gaps between the shopping days of all customers.
-	Gaps *Gaps
 	// Shop has the horizons, thresholds and fitted models; nil: the defaults.
 	Shop *value.Shop
 	// Catalogue has the categories and brands of products.
 	Catalogue *catalogue.Catalogue
 }
 
-// AddScore adds a model's score. segments maps the model's outputs to segment names, and is empty
-// if the model does not assign segments.
-func (s *Source) AddScore(model string, score float32, segments map[int]string) {
-	s.Scores = append(s.Scores, Score{Model: model, Value: float64(score)})
-	if name, ok := segments[int(score)]; ok {
+// AddScore adds a model's score, whose features are of a time in Unix milliseconds.
+func (s *Source) AddScore(model string, score float32, at int64, m Meaning) {
+	s.Scores = append(s.Scores, Score{model, float64(score), at, m})
+	if name, ok := m.Segments[int(score)]; ok {
 		s.Segment = name
 	}
 }
@@ -67,6 +64,17 @@ func (s *Source) AddScore(model string, score float32, segments map[int]string) 
 type Score struct {
 	Model string
 	Value float64
+	// Time is the time of the score's features, in Unix milliseconds.
+	Time int64
+	Meaning
+}
+
+// Meaning describes the scores of a model version.
+type Meaning struct {
+	// Segments maps the scores to segment names. It is empty if the model assigns no segments.
+	Segments map[int]string
+	// ChurnDays is the result of [ChurnDays].
+	ChurnDays int
 }
 
 // Load computes the variables that are needed. An expression must only read facts that were loaded
@@ -97,7 +105,8 @@ func (f *Facts) Load(needs Needs, s *Source) {
 		n[cartItems] = float64(len(s.Record.Cart()))
 	}
 	if needs&needReturns != 0 {
-		n[return7], n[return28] = s.Gaps.returns(v.Rhythm(s.Calendar.Day(s.At)))
+		r := s.Return()
+		n[returnProbability], n[moneyAtStake] = r.Probability, r.AtStake
 	}
 	if needs&needValue != 0 {
 		n[expectedOrders], n[expectedSpend] = math.NaN(), math.NaN()

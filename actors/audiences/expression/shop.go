@@ -14,13 +14,23 @@ import (
 type shopVariable struct {
 	name, meaning string
 	value         func(*value.Shop) float64
+	// fitted: the value changes a little with every fit, so rules follow its edition only.
+	fitted bool
 }
 
 var shopVariables = [...]shopVariable{
-	{"cycle_days", "the shop's [purchase cycle](#the-shops-own-numbers) in days", func(s *value.Shop) float64 { return float64(s.Cycle) }},
-	{"horizon_days", "the shop's horizon in days: the period of its forecasts", func(s *value.Shop) float64 { return float64(s.Long) }},
-	{"shop_order_value", "the shop's typical order: half of the buyers reach it on average", func(s *value.Shop) float64 { return cmp.Or(s.OrderValue, math.NaN()) }},
-	{"shop_top_spend", "the `spend` that a fifth of the shop's buyers reach", func(s *value.Shop) float64 { return cmp.Or(s.TopSpend, math.NaN()) }},
+	{"cycle_days", "the shop's [purchase cycle](#the-shops-own-numbers) in days", func(s *value.Shop) float64 { return float64(s.Cycle) }, false},
+	{"horizon_days", "the shop's horizon in days: the period of its forecasts", func(s *value.Shop) float64 { return float64(s.Long) }, false},
+	{"shop_order_value", "the shop's typical order: half of the buyers reach it on average", func(s *value.Shop) float64 { return cmp.Or(s.OrderValue, math.NaN()) }, false},
+	{"shop_top_spend", "the `spend` that a fifth of the shop's buyers reach", func(s *value.Shop) float64 { return cmp.Or(s.TopSpend, math.NaN()) }, false},
+	{"shop_return_threshold", "the `return_probability` below which a fifth of the shop's regular customers are late; at most 0.8", returnThreshold, true},
+}
+
+func returnThreshold(s *value.Shop) float64 {
+	if s.Returns == nil {
+		return math.NaN()
+	}
+	return s.Returns.Threshold
 }
 
 // shopVariable compiles one of shopVariables. Its value is not stored with memberships, since it
@@ -48,7 +58,11 @@ func (e *Expression) ReadsShop() bool {
 func (e *Expression) ShopDigest(s *value.Shop) (digest uint64) {
 	add := func(v float64) { digest = (digest ^ math.Float64bits(v) ^ math.Float64bits(v)>>32) * 1099511628211 }
 	for _, i := range e.shopVariables {
-		add(shopVariables[i].value(s))
+		if shopVariables[i].fitted {
+			add(float64(s.Edition))
+		} else {
+			add(shopVariables[i].value(s))
+		}
 	}
 	if e.needs&(needValue|needReturns) != 0 {
 		add(float64(s.Edition))

@@ -52,8 +52,8 @@ const (
 	spend28 = len(behavior.Features{}) + iota
 	spend84
 	usualGap
-	return7
-	return28
+	returnProbability
+	moneyAtStake
 	expectedOrders
 	expectedSpend
 	events
@@ -95,8 +95,9 @@ var known = withFeatures([variables]variable{
 	spend28:  {name: "spend_28", need: needOrders, daily: true, meaning: "money spent in the last 28 days"},
 	spend84:  {name: "spend_84", need: needOrders, daily: true, meaning: "money spent in the last 84 days"},
 	usualGap: {name: "usual_gap", need: needOrders, meaning: "usual days between two shopping days: the median over the last ten; missing until the second one"},
-	return7:  {name: "return_7", need: needReturns, daily: true, max: 1, meaning: "chance of a purchase in the next 7 days, by the customer's own rhythm; needs no model"},
-	return28: {name: "return_28", need: needReturns, daily: true, max: 1, meaning: "the same for 28 days"},
+
+	returnProbability: {name: "return_probability", need: needReturns, daily: true, max: 1, meaning: "chance of an order in the next `horizon_days` days; missing without an order"},
+	moneyAtStake:      {name: "money_at_stake", need: needReturns, daily: true, meaning: "the customer's usual spend in `horizon_days` days, times the chance of no order in them"},
 
 	expectedOrders: {name: "expected_orders", need: needValue, daily: true, max: value.Year, meaning: "orders to expect in the next 365 days; orders on the same day count once"},
 	expectedSpend:  {name: "expected_spend", need: needValue, daily: true, meaning: "money to expect in the next 365 days"},

@@ -341,7 +341,8 @@ func (r *Registry) Save(ctx context.Context, a *footfallv1.Audience, generation 
 		}
 		var err error
 		body, err = proto.Marshal(&footfallv1.Audience{
-			Title: a.GetTitle(), Description: a.GetDescription(), Where: a.GetWhere(), Stay: a.GetStay(), Reentry: a.GetReentry(), Changed: timestamppb.New(r.Now()),
+			Title: a.GetTitle(), Description: a.GetDescription(), Where: a.GetWhere(), Stay: a.GetStay(), Reentry: a.GetReentry(), Order: a.GetOrder(),
+			Changed: timestamppb.New(r.Now()),
 		})
 		if err != nil {
 			return nil, &messages.FieldError{Reason: err.Error()} // a text is not valid UTF-8

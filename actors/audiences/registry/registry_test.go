@@ -85,7 +85,7 @@ func TestSources(t *testing.T) {
 	require.Len(t, a.List(), len(audiences.Shipped())+1)
 	require.Equal(t, registry.File, a.Get("first_order").GetSource())
 	require.Equal(t, "day", a.Get("about_to_leave").GetPrecision())
-	require.Equal(t, audiences.BasisRhythm, a.Get("about_to_leave").GetBasis())
+	require.Equal(t, audiences.BasisForecast, a.Get("about_to_leave").GetBasis())
 	require.Equal(t, "minute", a.Get("cart_abandoned").GetPrecision())
 	require.NoError(t, a.Sync(t.Context()))
 	require.Equal(t, 1, a.sets, "nothing has changed")

@@ -50,11 +50,12 @@ func TestConsole(t *testing.T) {
 	// From the start page, "who is about to leave, and why" takes two clicks.
 	b.click(t, `//a[.="See who, and why"]`)
 	b.sees(t, "About to leave")
-	require.Contains(t, b.text(t, "tbody"), "chance to buy within 4 weeks")
+	require.Contains(t, b.text(t, "tbody"), "chance to come back within ")
+	b.do(t, chromedp.WaitVisible(`//section[h2[contains(., "flagged customers leave")]]/p`))
 	first := b.text(t, "tbody a")
 	b.click(t, `//tbody//a`)
 	b.sees(t, first)
-	require.Contains(t, b.text(t, "main"), "chance to buy within 4 weeks")
+	require.Contains(t, b.text(t, "main"), "Chance to come back within ")
 	require.Contains(t, b.text(t, ".people"), "On entering: ")
 	b.screenshot(t, "customer")
 

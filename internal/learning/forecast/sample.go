@@ -24,6 +24,9 @@ type sample struct {
 	cycle  cycle.Sample
 	buyers []value.Buyer
 	tried  []value.Tried
+	// days has the shopping days of the customers, and today is the current day.
+	days  [][]int32
+	today int32
 }
 
 // readSample reads the customers of some shards, until it has enough.
@@ -47,6 +50,7 @@ func readSample(ctx context.Context, h Host, shards []actors.Status) (*sample, e
 func (s *sample) add(v *behavior.View, today int32, try bool) {
 	s.cycle.Add(v, today)
 	l := v.Lifetime()
+	s.days, s.today = append(s.days, v.AppendDays(make([]int32, 0, l.ShoppingDays))), max(s.today, today)
 	if b, ok := value.BuyerOf(&l, today); ok {
 		s.buyers = append(s.buyers, b)
 	}
@@ -61,6 +65,10 @@ func (s *sample) add(v *behavior.View, today int32, try bool) {
 // without it, and the error.
 func (s *sample) fit(previous *value.Shop, settings cycle.Settings) (*value.Shop, error) {
 	shop := &value.Shop{Shop: s.cycle.Choose(previous.Shop, settings)}
+	if len(s.days) > 0 {
+		shop.Returns = value.FitReturns(s.days, s.today, shop.Horizons)
+		shop.PastReturns = value.FitReturns(s.days, value.LastBusyDay(s.days, s.today-1)-int32(shop.Long), shop.Horizons)
+	}
 	var err error
 	if shop.Value, err = value.Fit(s.buyers); err == nil {
 		shop.Value.Widen(s.tried)

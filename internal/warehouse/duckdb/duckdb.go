@@ -42,13 +42,17 @@ func register(ctx context.Context, db *sql.DB, functions []reports.Function) (er
 	if err != nil {
 		return err
 	}
+	list, err := duckdb.NewListInfo(double)
+	if err != nil {
+		return err
+	}
 	conn, err := db.Conn(ctx)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, conn.Close()) }()
 	for _, f := range functions {
-		if err := duckdb.RegisterScalarUDF(conn, f.Name, &function{f, double}); err != nil {
+		if err := duckdb.RegisterScalarUDF(conn, f.Name, &function{f, double, list}); err != nil {
 			return fmt.Errorf("function %s: %w", f.Name, err)
 		}
 	}
@@ -58,11 +62,14 @@ func register(ctx context.Context, db *sql.DB, functions []reports.Function) (er
 // function implements duckdb.ScalarFunc.
 type function struct {
 	reports.Function
-	double duckdb.TypeInfo
+	double, list duckdb.TypeInfo
 }
 
 func (f *function) Config() duckdb.ScalarFuncConfig {
 	c := duckdb.ScalarFuncConfig{ResultTypeInfo: f.double}
+	if f.Arguments == reports.OneList {
+		c.InputTypeInfos = []duckdb.TypeInfo{f.list}
+	}
 	for range f.Arguments {
 		c.InputTypeInfos = append(c.InputTypeInfos, f.double)
 	}
@@ -71,9 +78,16 @@ func (f *function) Config() duckdb.ScalarFuncConfig {
 
 func (f *function) Executor() duckdb.ScalarFuncExecutor {
 	return duckdb.ScalarFuncExecutor{RowExecutor: func(values []driver.Value) (any, error) {
-		arguments := make([]float64, len(values))
-		for i, v := range values {
-			arguments[i], _ = v.(float64) // DuckDB makes no call with NULL
+		arguments := make([]float64, 0, len(values))
+		for _, v := range values {
+			elements, isList := v.([]any)
+			if !isList {
+				elements = []any{v}
+			}
+			for _, e := range elements {
+				number, _ := e.(float64) // DuckDB makes no call with NULL
+				arguments = append(arguments, number)
+			}
 		}
 		if result, ok := f.Call(arguments); ok {
 			return result, nil

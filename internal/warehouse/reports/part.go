@@ -138,7 +138,7 @@ func (r *Reports) lookUp(q *partQuery) (key cacheKey, rows []byte, err error) {
 		}
 	}
 	if q.usesForecasts() {
-		hashed = fmt.Append(hashed, r.o.Value())
+		hashed = fmt.Append(hashed, r.o.Shop().Value, r.o.Shop().PastReturns)
 	}
 	key = sha256.Sum256(hashed)
 	return key, r.cache.get(key), nil
@@ -176,7 +176,7 @@ func (r *Reports) runPart(ctx context.Context, q *partQuery) ([]byte, error) {
 func (r *Reports) runPartWithin(ctx context.Context, q *partQuery, paths map[string][]string, memory int64) ([]byte, error) {
 	var functions []Function
 	if q.usesForecasts() {
-		functions = forecastFunctions(r.o.Value())
+		functions = forecastFunctions(r.o.Shop())
 	}
 	s, err := r.openSession(ctx, memory, q.request.GetToday(), functions)
 	if err != nil {

@@ -51,8 +51,8 @@ type Options struct {
 	// Partial, which may be nil, reports whether the files lack earlier events of some shards.
 	Partial   func(shards []int) bool
 	Catalogue func() *catalogue.Catalogue
-	// Value returns the parameters of forecasts, nil as long as there are none.
-	Value func() *value.Model
+	// Shop returns the fitted models of forecasts.
+	Shop func() *value.Shop
 	// RankerQuality, which may be nil, returns the latest measurements of the ranker.
 	RankerQuality func(context.Context) ([]recommend.RankerQuality, error)
 	// CheckRule validates an expression as lists do, and returns its warnings.

@@ -26,9 +26,13 @@ type Engine interface {
 	OutOfMemory(err error) bool
 }
 
+// OneList stands for a single argument that is a list of numbers.
+const OneList = -1
+
 // Function is a SQL function of numbers that is written in Go.
 type Function struct {
-	Name      string
+	Name string
+	// Arguments is their number, or OneList.
 	Arguments int
 	// Call returns false for NULL. It must be safe for concurrent use.
 	Call func(arguments []float64) (result float64, ok bool)

@@ -2,6 +2,7 @@
 package audiences
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -108,7 +109,7 @@ func newShowCommand(app *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().Uint32Var(&opts.limit, "limit", 10, "maximum number of customers")
-	cmd.Flags().StringVar(&opts.order, "order", "", "an `EXPRESSION`, such as spend_84: the customers with the highest value come first")
+	cmd.Flags().StringVar(&opts.order, "order", "", "an `EXPRESSION`, such as spend_84: the customers with the highest value come first; by default the audience's order")
 	return cmd
 }
 
@@ -136,7 +137,7 @@ func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string
 		return app.PrintJSON(out)
 	}
 	printAudience(app, audience)
-	return customers.PrintList(ctx, app, c, audience.GetWhere(), opts.order, list.GetCustomers())
+	return customers.PrintList(ctx, app, c, audience.GetWhere(), cmp.Or(opts.order, audience.GetOrder()), list.GetCustomers())
 }
 
 // audienceCustomers is an audience with its customers, as JSON.
@@ -155,6 +156,7 @@ func printAudience(app *cli.App, audience *footfallv1.Audience) {
 		{"where", audience.GetWhere()},
 		{"stay", audience.GetStay()},
 		{"re-entry", audience.GetReentry()},
+		{"order", audience.GetOrder()},
 		{"error", audience.GetError()},
 		{"customers", format.Count(audience.GetCustomers())},
 		{"changes", precisionText[audience.GetPrecision()]},
@@ -176,8 +178,8 @@ var precisionText = map[string]string{
 
 // basisText describes the source of the estimates in a rule.
 var basisText = map[string]string{
-	audiences.BasisRhythm: "the customer's own rhythm, not a model",
-	audiences.BasisModel:  "the score of a model",
+	audiences.BasisForecast: "the chance of coming back",
+	audiences.BasisModel:    "the score of a model",
 }
 
 type testOptions struct {
@@ -253,6 +255,7 @@ value. All nodes use the rule within a second, and then evaluate it for all cust
 	f.StringVar(&opts.request.Where, "where", "", "customers enter when this `RULE` becomes true")
 	f.StringVar(&opts.request.Stay, "stay", "", "members stay while this `RULE` or the --where rule is true")
 	f.StringVar(&opts.request.Reentry, "reentry", "", "when a customer who has left may enter again: always, once, daily, or after a `TIME` such as 48h or '30 days'")
+	f.StringVar(&opts.request.Order, "order", "", "lists of the members start with the highest value of this `EXPRESSION`")
 	f.StringVar(&opts.request.Title, "title", "", "display name")
 	f.StringVar(&opts.request.Description, "description", "", "purpose of the audience")
 	f.StringVar(&opts.file, "file", "", "save all audiences of this YAML `FILE`")
@@ -299,7 +302,7 @@ func fillUnsetFields(cmd *cobra.Command, c *client.Client, r *footfallv1.SaveAud
 			current string
 		}{
 			"where": {&r.Where, current.GetWhere()}, "stay": {&r.Stay, current.GetStay()}, "reentry": {&r.Reentry, current.GetReentry()},
-			"title": {&r.Title, current.GetTitle()}, "description": {&r.Description, current.GetDescription()},
+			"title": {&r.Title, current.GetTitle()}, "description": {&r.Description, current.GetDescription()}, "order": {&r.Order, current.GetOrder()},
 		} {
 			if !cmd.Flags().Changed(flag) {
 				*field.value = field.current
@@ -330,6 +333,7 @@ func saveFile(ctx context.Context, app *cli.App, c *client.Client, path string) 
 	for _, audience := range definitions {
 		if err := saveAudience(ctx, app, c, &footfallv1.SaveAudienceRequest{
 			Name: audience.GetName(), Title: audience.GetTitle(), Description: audience.GetDescription(), Where: audience.GetWhere(), Stay: audience.GetStay(), Reentry: audience.GetReentry(),
+			Order: audience.GetOrder(),
 		}); err != nil {
 			return fmt.Errorf("%s: %s: %w", path, audience.GetName(), err)
 		}

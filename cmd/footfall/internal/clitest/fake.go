@@ -48,12 +48,13 @@ func Example() *Fake {
 			Events: 4, Purchases: 2, ShoppingDays: 2, CampaignsReceived: 1, Spend: "25.00", Discount: "3.75", FirstDaySpend: "10.00",
 			FirstShoppingDay: "2017-01-01", LastShoppingDay: "2017-01-02",
 		},
-		Rhythm:     &footfallv1.Rhythm{RecencyDays: .5, UsualGap: 1, Overdue: .5},
-		Cart:       []*footfallv1.CartItem{{ProductId: "tea", Quantity: 2}},
-		Attributes: map[string]string{"income": "35-49K", "age": "35-44"},
+		ReturnForecast: &footfallv1.ReturnForecast{ReturnProbability: .93, HorizonDays: 28, MoneyAtStake: "1.20", Source: "model"},
+		Rhythm:         &footfallv1.Rhythm{RecencyDays: .5, UsualGap: 1, Overdue: .5},
+		Cart:           []*footfallv1.CartItem{{ProductId: "tea", Quantity: 2}},
+		Attributes:     map[string]string{"income": "35-49K", "age": "35-44"},
 		Audiences: []*footfallv1.Membership{{
-			Audience: "about_to_leave", Since: timestamp(monday), Offset: 41, Cause: "time", Basis: "own_rhythm",
-			Values: map[string]float64{"return_28": .64, "since(purchase)": 14.7}, Texts: map[string]string{"segment": "regulars"},
+			Audience: "about_to_leave", Since: timestamp(monday), Offset: 41, Cause: "time", Basis: "forecast",
+			Values: map[string]float64{"return_probability": .64, "since(purchase)": 14.7}, Texts: map[string]string{"segment": "regulars"},
 		}},
 		NextEvaluation: timestamp(monday.Add(180 * 24 * time.Hour)),
 	}

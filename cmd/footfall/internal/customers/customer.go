@@ -30,6 +30,7 @@ type showOptions struct {
 	waitFor    string
 	explain    string
 	history    bool
+	scores     bool
 	orders     bool
 	products   bool
 	page       string
@@ -60,6 +61,7 @@ func NewShowCommand(app *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&opts.waitFor, "wait-for", "", "answer only after the event with this `ID` has been applied")
 	cmd.Flags().StringVar(&opts.explain, "explain", "", "say in sentences why the customer has the score of this `MODEL`")
 	cmd.Flags().BoolVar(&opts.allowStale, "allow-stale", false, "accept an answer from a node that may no longer own the customer; the output says how stale it may be")
+	cmd.Flags().BoolVar(&opts.scores, "scores", false, "also show the scores of the churn and purchase models, for which the chance to come back stands")
 	cmd.Flags().BoolVar(&opts.history, "history", false, "list the events of the customer with the state after each")
 	cmd.Flags().BoolVar(&opts.orders, "orders", false, "list the orders of the customer with their products")
 	cmd.Flags().BoolVar(&opts.products, "products", false, "list the favourite products, categories, brands and stores, what the customer buys far more than others, and what no longer")
@@ -113,6 +115,9 @@ func runShow(ctx context.Context, app *cli.App, opts *showOptions, args []string
 	}
 	if app.Output == "json" {
 		return app.PrintJSON(customer)
+	}
+	if customer.GetReturnForecast() != nil && !opts.scores && opts.explain == "" {
+		customer.Scores = slices.DeleteFunc(customer.Scores, func(s *footfallv1.Score) bool { return slices.Contains(returnModels, s.GetModel()) })
 	}
 	return printCustomer(app, customer, loc, cluster.GetCurrency())
 }
@@ -292,6 +297,7 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 	if err := printMemberships(app, c, loc); err != nil {
 		return err
 	}
+	printReturn(app, c.GetReturnForecast(), currency)
 	printLifetime(app, c.GetLifetime(), currency)
 	if f := c.GetNextYear(); f != nil {
 		fmt.Fprintf(app.Out, "%s %.1f shopping days (%d to %d), %s %s (%s to %s) are to be expected in the next 365 days\n", bold("Forecast"),

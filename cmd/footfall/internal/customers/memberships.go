@@ -11,7 +11,6 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"footfall/actors/audiences"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
 	"footfall/messages/footfallv1"
@@ -39,20 +38,15 @@ func printMemberships(app *cli.App, c *footfallv1.Customer, loc *time.Location) 
 	if len(c.GetAudiences()) > 0 {
 		fmt.Fprintf(app.Out, "\n%s\n", text.Bold.Sprint("Audiences"))
 		t := format.NewTable("audience", "since", "because of", "values at entry")
-		rhythm := false
 		for _, m := range c.GetAudiences() {
 			cause := causeText[m.GetCause()]
 			if m.GetComputed() {
 				cause = "today's rule"
 			}
 			t.AppendRow(table.Row{m.GetAudience(), format.Time(m.GetSince(), loc), cause, formatVariables(m.GetValues(), m.GetTexts())})
-			rhythm = rhythm || m.GetBasis() == audiences.BasisRhythm
 		}
 		if err := app.PrintTable(t); err != nil {
 			return err
-		}
-		if rhythm {
-			fmt.Fprintln(app.Out, "return_7 and return_28 are chances by the customer's own rhythm, not by a model.")
 		}
 	}
 	if next := c.GetNextEvaluation(); next != nil {

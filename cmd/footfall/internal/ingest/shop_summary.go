@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/behavior/cycle"
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
@@ -21,7 +22,7 @@ const leavingAudience = "about_to_leave"
 // ShopSummary lists the customers who are about to leave.
 type ShopSummary struct {
 	// Leaving is the number of customers who are about to leave, and AboutToLeave lists the ones
-	// with the highest recent spend.
+	// with the most money at stake.
 	Leaving      uint64   `json:"leaving"`
 	AboutToLeave []leaver `json:"about_to_leave"`
 	// Horizons says which purchase cycle and horizon Footfall has chosen, and why.
@@ -31,9 +32,8 @@ type ShopSummary struct {
 // leaver is a customer who is about to leave.
 type leaver struct {
 	CustomerID string `json:"customer_id"`
-	// Spend84 is the customer's spend in the last 84 days, and Spend the lifetime spend. Both are
-	// decimals.
-	Spend84 string `json:"spend_84"`
+	// AtStake is the customer's money_at_stake, and Spend the lifetime spend. Both are decimals.
+	AtStake string `json:"money_at_stake"`
 	Spend   string `json:"spend"`
 	Why     string `json:"why"`
 }
@@ -45,9 +45,8 @@ const (
 	whereLeaving = `"` + leavingAudience + `" in audiences`
 	// withValues is true for all of them. It names variables so that the response includes their
 	// values.
-	withValues = "usual_gap > 0 && since(purchase) > days(0) && return_28 < 1"
-	// leavingOrder sorts the list by recent spend, which matters more than lifetime spend.
-	leavingOrder = "spend_84"
+	withValues   = "usual_gap > 0 && since(purchase) > days(0) && return_probability < 1"
+	leavingOrder = "money_at_stake"
 )
 
 // SummarizeShop queries the customers who are about to leave. It returns nil if the token lacks the
@@ -76,16 +75,16 @@ func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSu
 	}
 	s := &ShopSummary{Leaving: list.GetTotal(), AboutToLeave: []leaver{}, Horizons: shop.GetDescription()}
 	for _, one := range list.GetCustomers() {
-		s.AboutToLeave = append(s.AboutToLeave, leaver{one.GetCustomerId(), one.GetSpend_84(), one.GetSpend(), whyLeaving(one)})
+		s.AboutToLeave = append(s.AboutToLeave, leaver{one.GetCustomerId(), fmt.Sprintf("%.2f", one.GetOrder()), one.GetSpend(), whyLeaving(one, int(shop.GetHorizonDays()))})
 	}
 	return s, nil
 }
 
 // whyLeaving explains why a customer is about to leave.
-func whyLeaving(c *footfallv1.ListedCustomer) string {
+func whyLeaving(c *footfallv1.ListedCustomer, horizonDays int) string {
 	v := c.GetValues()
-	return fmt.Sprintf("usually buys every %s, last order %.0f days ago; %.0f%% chance to come back within 4 weeks",
-		format.Days(v["usual_gap"]), math.Floor(v["since(purchase)"]), v["return_28"]*100)
+	return fmt.Sprintf("usually buys every %s, last order %.0f days ago; %.0f%% chance to come back within %s",
+		format.Days(v["usual_gap"]), math.Floor(v["since(purchase)"]), v["return_probability"]*100, cycle.FormatDays(horizonDays))
 }
 
 // PrintShop prints the customers who are about to leave. s may be nil.
@@ -102,15 +101,15 @@ func PrintShop(app *cli.App, s *ShopSummary, currency string) error {
 		fmt.Fprintln(app.Out, "nobody")
 		return nil
 	}
-	t := format.NewTable("customer", ">"+currency+" in 12 weeks", ">in all", "why")
+	t := format.NewTable("customer", ">"+currency+" at stake", ">in all", "why")
 	for _, l := range s.AboutToLeave {
-		t.AppendRow(table.Row{l.CustomerID, l.Spend84, l.Spend, l.Why})
+		t.AppendRow(table.Row{l.CustomerID, l.AtStake, l.Spend, l.Why})
 	}
 	if err := app.PrintTable(t); err != nil {
 		return err
 	}
 	if more := int(s.Leaving) - len(s.AboutToLeave); more > 0 {
-		fmt.Fprintf(app.Out, "and %s more, who spent less in these weeks. All as a file:\n  bin/footfall customers --where '%s' --order %s --out leaving.csv%s\n", format.Count(more), whereLeaving, leavingOrder, app.NodeFlag())
+		fmt.Fprintf(app.Out, "and %s more, with less at stake. All as a file:\n  bin/footfall customers --where '%s' --order %s --out leaving.csv%s\n", format.Count(more), whereLeaving, leavingOrder, app.NodeFlag())
 	}
 	return nil
 }

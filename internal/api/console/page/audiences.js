@@ -1,10 +1,11 @@
 // Audiences: all of them, and one with its rule, its size and its customers. While the user edits the rule, count and customers follow.
 import {call, el, missing, number, path, plural, problem, repeat, share, shop, table, update, warnings} from './common.js';
 import {customerTable} from './customers.js';
-import {ruleField} from './rule.js';
+import {pastFlags} from './returns.js';
+import {loadHorizon, ruleField} from './rule.js';
 
 export async function showAudiences({args: [name], query, signal}) {
-  await shop();
+  await Promise.all([shop(), loadHorizon(signal)]);
   return name ? one(name, query, signal) : all(signal);
 }
 
@@ -57,7 +58,7 @@ async function one(name, query, signal) {
     if (!rule) return update(people, el('p', {className: 'empty'}, 'Write a rule, and see at once who matches it.'));
     try {
       const [audience, answer] = asSaved
-        ? await Promise.all([call(`v1/${path('audiences', name)}`, {signal}), call(`v1/${path('audiences', name, 'customers')}?limit=20&order=spend_84`, {signal})])
+        ? await Promise.all([call(`v1/${path('audiences', name)}`, {signal}), call(`v1/${path('audiences', name, 'customers')}?${new URLSearchParams({limit: 20, order: saved.order || 'spend_84'})}`, {signal})])
         : [null, await call('v1/audiences:test', {method: 'POST', body: {where: rule, limit: 20}, signal})];
       if (asked !== latest) return;
       where.showError(null);
@@ -73,7 +74,7 @@ async function one(name, query, signal) {
     }
   }
   const speed = precision => precision === 'minute' ? 'Customers enter and leave within a minute, also when only time passes.' : 'Customers enter and leave after each event, and at the end of each day.';
-  const basis = {own_rhythm: ' Chances follow from each customer’s own rhythm, not from a model.', model: ' The rule reads the score of a model.'};
+  const basis = {model: ' The rule reads the score of a model.'};
 
   let timer;
   function changed() {
@@ -87,7 +88,7 @@ async function one(name, query, signal) {
 
   async function submit(event) {
     event.preventDefault();
-    const body = {...entered(), generation: saved.generation ?? 0}; // refused if somebody else has saved it meanwhile
+    const body = {...entered(), order: saved.order, generation: saved.generation ?? 0}; // refused if somebody else has saved it meanwhile
     const target = isNew ? nameOf(body.title) : name;
     save.disabled = true;
     try {
@@ -113,7 +114,7 @@ async function one(name, query, signal) {
 
   await show();
   if (!isNew) repeat(3, signal, () => where.text.value.trim() === saved.where && show());
-  return [el('div', {className: 'title'}, el('h1', {}, isNew ? 'New audience' : saved.title || name), saved.description && el('p', {className: 'soft'}, saved.description)), form, people];
+  return [el('div', {className: 'title'}, el('h1', {}, isNew ? 'New audience' : saved.title || name), saved.description && el('p', {className: 'soft'}, saved.description)), form, people, name === 'about_to_leave' && pastFlags(signal)].filter(Boolean);
 }
 
 // nameOf makes the name of an audience from its title: “Über 200 €” becomes uber_200.

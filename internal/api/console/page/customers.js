@@ -2,10 +2,11 @@
 import {columns} from './charts.js';
 import {ago, call, clock, day, el, link, meter, missing, money, number, path, period, plural, problem, repeat, share, shop, span, table, title, update, warnings} from './common.js';
 import {likes} from './likes.js';
-import {phrase, reasons, reasonsThen, ruleField} from './rule.js';
+import {predictsReturn, returnChance} from './returns.js';
+import {loadHorizon, phrase, reasons, reasonsThen, ruleField} from './rule.js';
 
 export async function showCustomers({args: [id], query, signal}) {
-  await shop();
+  await Promise.all([shop(), loadHorizon(signal)]);
   return id ? customer(id, signal) : list(query, signal);
 }
 
@@ -27,7 +28,7 @@ export function customerTable(caption, customers) {
 // --- The list -----------------------------------------------------------------------------------------------------------
 
 const orders = {
-  spend_84: 'Highest spend in 12 weeks', spend: 'Highest lifetime spend', purchases: 'Most orders', overdue: 'Longest overdue', 'recency_days asc': 'Bought most recently', '': 'Unsorted (fastest)',
+  spend_84: 'Highest spend in 12 weeks', money_at_stake: 'Most money at stake', spend: 'Highest lifetime spend', purchases: 'Most orders', overdue: 'Longest overdue', 'recency_days asc': 'Bought most recently', '': 'Unsorted (fastest)',
 };
 const examples = [
   ['Everybody', ''], ['Good customers, quiet for a month', 'spend_84 > 200 && since(purchase) > days(30)'],
@@ -164,6 +165,8 @@ function profile(c, titles, explanations) {
   // The sequence limits ages to 84 days, so older shopping days have no date.
   const days = c.sequence.filter(d => d.log_spend > 0 && d.age_days < 84).map(d => ({date: new Date(new Date(c.as_of.time) - d.age_days * 86400e3), spend: Math.expm1(d.log_spend)}));
   const names = Object.entries(c.attributes);
+  const scores = c.scores.filter(s => s.model !== 'customer_segmentation'), predicted = scores.length > 0 || Boolean(c.rhythm) && !c.shared;
+  const shown = s => forecast(s, explanations.find(e => e?.model === s.model));
   const behaviour = [
     el('section', {}, el('h2', {}, 'Audiences'), memberships(c, titles)),
     c.cart.length > 0 && el('section', {}, el('h2', {}, 'In the cart'), el('ul', {className: 'people cart'}, c.cart.map(item =>
@@ -183,10 +186,10 @@ function profile(c, titles, explanations) {
       ['Lifetime spend', money(total.spend), plural(total.purchases, 'order')],
       ...c.next_year ? [['Next 12 months', money(c.next_year.revenue), `probably ${money(c.next_year.revenue_low)} to ${money(c.next_year.revenue_high)}`]] : [],
     ].map(([title, value, note]) => el('div', {}, el('dt', {}, title), el('dd', {}, value), el('dd', {className: 'note'}, note)))),
-    el('div', {className: 'columns'}, c.scores.length ? el('div', {}, behaviour) : behaviour,
-      c.scores.length > 0 && el('section', {}, el('h2', {}, 'Forecasts'),
-        el('p', {className: 'soft'}, 'From models that learned from all customers. They can differ from the chances in audiences, which follow this customer’s own rhythm.'),
-        c.scores.filter(s => s.model !== 'customer_segmentation').map(s => forecast(s, explanations.find(e => e?.model === s.model))))),
+    el('div', {className: 'columns'}, predicted ? el('div', {}, behaviour) : behaviour,
+      predicted && el('section', {}, el('h2', {}, 'Forecasts'),
+        c.rhythm && returnChance(c, explanations.find(e => e?.model === 'churn_risk')), scores.filter(s => !predictsReturn(s)).map(shown),
+        scores.some(predictsReturn) && el('details', {}, el('summary', {}, 'Raw scores of the churn and purchase models'), scores.filter(predictsReturn).map(shown)))),
     names.length > 0 && el('section', {}, el('h2', {}, 'Profile'), el('dl', {className: 'pairs'}, names.flatMap(([name, value]) => [el('dt', {}, name.replaceAll('_', ' ')), el('dd', {}, value)]))),
   ].filter(Boolean);
 }

@@ -1,5 +1,9 @@
 // Rules are expressions about a customer: a field to write them in, and words for the values that made one true.
-import {call, el, money, number, plural, share, span} from './common.js';
+import {call, el, money, number, period, plural, share, span} from './common.js';
+
+// horizon is the period of return_probability in days, once loadHorizon has read it.
+let horizon = '';
+export async function loadHorizon(signal) { horizon = (await call('v1/shop', {signal}).catch(() => ({}))).horizon_days ?? '' }
 
 const windows = {7: '7 days', 28: '4 weeks', 84: '12 weeks'};
 const spent = (weeks, read = v => v) => v => `${money(read(v))} in ${weeks}`;
@@ -25,8 +29,8 @@ const phrases = {
   overdue: v => v >= 1 ? `${number(v)} times the usual gap since the last order` : '',
   departments_28: v => `${plural(v, 'department')} in 4 weeks`,
   discount_share_84: v => `${share(v)} discount in 12 weeks`,
-  return_7: v => `${share(v)} chance to buy within 7 days`,
-  return_28: v => `${share(v)} chance to buy within 4 weeks`,
+  return_probability: v => `${share(v)} chance to come back${horizon && ` within ${period(horizon)}`}`,
+  money_at_stake: v => `${money(v)} at stake`,
   purchases: v => plural(v, 'order'),
   shopping_days: v => plural(v, 'shopping day'),
   last_basket: v => `last order value ${money(v)}`,

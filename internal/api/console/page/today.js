@@ -1,7 +1,8 @@
 // Today: orders and revenue, who is about to leave, and who enters and leaves audiences right now.
 import {columns} from './charts.js';
 import {call, clock, day, el, follow, missing, money, number, plural, problem, repeat, shop, update} from './common.js';
-import {reasons, reasonsThen} from './rule.js';
+import {pastFlags} from './returns.js';
+import {loadHorizon, reasons, reasonsThen} from './rule.js';
 
 const leaving = 'about_to_leave';
 const shownTransitions = 40;
@@ -15,7 +16,7 @@ export async function showToday({signal}) {
 
   async function refresh() {
     const [audiences, days, members] = await Promise.allSettled([
-      call('v1/audiences', {signal}), call('v1/sales', {signal}), call(`v1/audiences/${leaving}/customers?limit=5&order=spend_84`, {signal}),
+      call('v1/audiences', {signal}), call('v1/sales', {signal}), call(`v1/audiences/${leaving}/customers?limit=5&order=money_at_stake`, {signal}), loadHorizon(signal),
     ]);
     const list = audiences.value?.audiences ?? [];
     update(figures, headline(days.value, list.find(({name}) => name === leaving)));
@@ -45,7 +46,7 @@ export async function showToday({signal}) {
   return [
     el('div', {className: 'title'}, el('h1', {}, 'Today'), el('p', {className: 'soft'}, day(new Date(), {weekday: 'long', day: 'numeric', month: 'long'}))),
     figures, sales,
-    el('div', {className: 'columns'}, leavers, el('section', {}, el('h2', {}, 'Live'), quiet, feed)),
+    el('div', {className: 'columns'}, el('div', {}, leavers, pastFlags(signal)), el('section', {}, el('h2', {}, 'Live'), quiet, feed)),
     sizes,
   ];
 }
@@ -81,7 +82,7 @@ function whoLeaves(customers, audience) {
     el('h2', {}, 'About to leave'),
     customers.length
       ? el('ol', {className: 'people'}, customers.map(c => el('li', {},
-        el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('b', {}, money(c.spend_84)), el('span', {className: 'why'}, reasons(c, 'spend_84', 'shopping_days')))))
+        el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('b', {}, `${money(c.order)} at stake`), el('span', {className: 'why'}, reasons(c, 'money_at_stake', 'shopping_days')))))
       : el('p', {className: 'empty'}, 'Nobody who buys regularly is overdue.'),
     customers.length > 0 && el('p', {}, el('a', {href: `#/audiences/${leaving}`}, `All ${number(audience?.customers ?? customers.length)}`)),
   ];

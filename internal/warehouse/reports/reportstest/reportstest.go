@@ -33,6 +33,8 @@ type Shop struct {
 	Now       time.Time
 	Catalogue *catalogue.Catalogue
 	Value     *value.Model
+	// PastReturns is the model of return_probability as of a horizon ago.
+	PastReturns *value.Returns
 	// Segments has the segments of customers by the IDs of their records.
 	Segments map[string]string
 
@@ -56,7 +58,7 @@ func NewShop(t testing.TB, now time.Time, changes ...func(*reports.Options)) *Sh
 			},
 			Freshen:   func(context.Context, []int, warehouse.Flush) (time.Time, bool) { return s.Now, false },
 			Catalogue: func() *catalogue.Catalogue { return s.Catalogue },
-			Value:     func() *value.Model { return s.Value },
+			Shop:      func() *value.Shop { return &value.Shop{Value: s.Value, PastReturns: s.PastReturns} },
 			CheckRule: func(_ context.Context, where string) ([]string, error) {
 				_, err := expression.Condition(where, nil)
 				return nil, err

@@ -1,0 +1,132 @@
+package value
+
+import (
+	"math"
+
+	"footfall/behavior"
+	"footfall/behavior/cycle"
+)
+
+// Returns predicts whether a customer orders again within a shop's horizon. It is immutable.
+//
+// It describes the gap after a shopping day much as BG/NBD does: the customer has lapsed with some
+// chance, and otherwise buys at a rate with a gamma distribution. But BG/NBD computes both from
+// lifetime totals, as if habits never changed, and so gives up on a frequent buyer after one
+// holiday. Here they are regressions on the customer's past, fitted to the gaps of the shop, and
+// some lapsed customers come back. See docs/design/decisions/returns.md.
+type Returns struct {
+	cycle.Horizons
+	// Day is the day of the fit, which has used no later order.
+	Day     int32   `json:"day"`
+	Weights weights `json:"weights"`
+	// Threshold is the chance below which a late regular customer is about to leave.
+	Threshold float64 `json:"threshold"`
+	// Assumed is set if fewer than [MinRepeatBuyers] have come back. The weights are then close to
+	// those of a typical shop.
+	Assumed bool `json:"assumed"`
+}
+
+// Probability returns the chance that a customer orders in the horizon after a day. The customer
+// must have a shopping day.
+func (m *Returns) Probability(v *behavior.View, today int32) float64 {
+	p := newPast(m.Long)
+	v.Gaps(p.add)
+	return m.Weights.gapAfter(p.covariates()).endsWithin(m.horizons(today - v.Lifetime().LastShoppingDay))
+}
+
+// ProbabilityOf is [Returns.Probability] for some shopping days, oldest first.
+func (m *Returns) ProbabilityOf(days []int32, today int32) float64 {
+	return m.gapAfter(days).endsWithin(m.horizons(today - days[len(days)-1]))
+}
+
+func (m *Returns) gapAfter(days []int32) gap {
+	p := newPast(m.Long)
+	for i := 1; i < len(days); i++ {
+		p.add(days[i] - days[i-1])
+	}
+	return m.Weights.gapAfter(p.covariates())
+}
+
+// horizons converts days to the model's unit of time. Negative days count as 0.
+func (m *Returns) horizons(days int32) float64 { return float64(max(0, days)) / float64(m.Long) }
+
+// past sums up a customer's shopping days, as of the last one.
+type past struct {
+	// horizon is the unit of time, in days.
+	horizon float64
+	days    float64
+	// slow and fast count the shopping days after the first. The weight of a day halves every
+	// slowHalfLife horizons, and every horizon. firstWeight is the slow weight of the first day.
+	slow, fast, firstWeight float64
+}
+
+const slowHalfLife = 4
+
+func newPast(horizon int) past { return past{horizon: float64(horizon), days: 1, firstWeight: 1} }
+
+// add adds a shopping day that is some days after the last one.
+func (p *past) add(days int32) {
+	decay := math.Exp2(-float64(days) / (slowHalfLife * p.horizon))
+	squared := decay * decay
+	p.days, p.slow, p.fast, p.firstWeight = p.days+1, 1+p.slow*decay, 1+p.fast*squared*squared, p.firstWeight*decay
+}
+
+// covariates are the inputs of the regressions.
+type covariates [7]float64
+
+// covariates returns a constant, the recent count of shopping days, the time that it covers, the
+// lifetime count in two forms, the very recent count, and the squared logarithm of the recent rate.
+func (p *past) covariates() covariates {
+	count, covered := math.Log1p(p.slow), math.Log((1-p.firstWeight)*slowHalfLife/math.Ln2+.5)
+	return covariates{1, count, covered, math.Log(p.days), 1 / p.days, math.Log1p(p.fast), (count - covered) * (count - covered) / 2}
+}
+
+// weights has the coefficients of three regressions, one after the other: for the log-odds of
+// [gap.lapse], and for the logarithms of [gap.scale] and [gap.shape]. The last one is the logarithm
+// of [gap.revival]. That is the same for all customers, because few shops have the data for more.
+type weights [3*len(covariates{}) + 1]float64
+
+// gapFields has a number for each field of [gap].
+type gapFields [4]float64
+
+// gap is the distribution of the time from a shopping day to the next, in horizons. It is a mixture
+// of two Lomax distributions, for active customers and for lapsed ones.
+type gap struct {
+	// lapse is the chance that the customer has lapsed.
+	lapse float64
+	// Active customers buy at a rate with the mean 1/scale, which is the more certain the higher
+	// shape is. Lapsed customers buy at the rate revival / (1 + time away).
+	scale, shape, revival float64
+}
+
+func (w *weights) gapAfter(c covariates) gap {
+	var out gapFields
+	for k, weight := range w {
+		out[k/len(c)] += weight * c[k%len(c)]
+	}
+	for i := range out {
+		out[i] = math.Exp(min(max(out[i], -maxLog), maxLog))
+	}
+	return gap{out[0] / (1 + out[0]), out[1], out[2], out[3]}
+}
+
+// longer returns the chance that a gap is longer than a time, and its derivatives by the log-odds
+// of lapse and the logarithms of the other fields.
+func (g gap) longer(t float64) (chance float64, derivatives gapFields) {
+	lnActive, lnLapsed := -g.shape*math.Log1p(t/(g.scale*g.shape)), -g.revival*math.Log1p(t)
+	active, lapsed := (1-g.lapse)*math.Exp(lnActive), g.lapse*math.Exp(lnLapsed)
+	byScale := g.shape * t / (g.scale*g.shape + t)
+	return active + lapsed, gapFields{
+		lapsed*(1-g.lapse) - active*g.lapse, active * byScale, active * (byScale + lnActive), lapsed * lnLapsed,
+	}
+}
+
+// tiny keeps chances that are too small for a number from becoming 0.
+const tiny = 1e-300
+
+// endsWithin returns the chance that a gap ends within one horizon after it has taken some time.
+func (g gap) endsWithin(away float64) float64 {
+	now, _ := g.longer(away)
+	then, _ := g.longer(away + 1)
+	return max(0, now-then) / (now + tiny)
+}

@@ -1,0 +1,237 @@
+package value
+
+import (
+	"math"
+	"slices"
+
+	"gonum.org/v1/gonum/mat"
+	"gonum.org/v1/gonum/optimize"
+
+	"footfall/behavior/cycle"
+)
+
+// typical are the weights of a shop without data: customers go on at their recent rate, and each
+// shopping day makes it less likely that they lapse.
+var typical = weights{
+	-1, 0, 0, -1, 0, 0, 0,
+	0, -1, 1, 0, 0, 0, 0,
+	.5, 0, 0, .3, 0, 0, 0,
+	-1,
+}
+
+const (
+	// shrinkage pulls the weights towards the typical ones, like a normal prior with this precision.
+	shrinkage = 8
+	// stepsPerHorizon is the resolution of gaps in a fit. A finer one would spend the weights on
+	// weekdays and on orders that follow each other at once.
+	stepsPerHorizon = 4
+	// minChance limits the influence of a single gap.
+	minChance = 1e-12
+	// maxGaps bounds the gaps of a fit, and so its time: less than a second.
+	maxGaps = 80_000
+)
+
+// FitReturns fits a model to the shopping days of customers, each oldest first. It ignores the days
+// after today, and works with any number of customers. The result is deterministic.
+func FitReturns(customers [][]int32, today int32, h cycle.Horizons) *Returns {
+	customers = until(customers, today)
+	m := &Returns{Horizons: h, Day: today}
+	repeatBuyers := 0
+	for _, days := range customers {
+		repeatBuyers += min(1, len(days)-1)
+	}
+	m.Assumed = repeatBuyers < MinRepeatBuyers
+	m.Weights = fitWeights(observeGaps(customers, LastBusyDay(customers, today), h.Long))
+	m.Threshold = m.chooseThreshold(customers)
+	return m
+}
+
+// until returns the customers as they were on a day.
+func until(customers [][]int32, today int32) (out [][]int32) {
+	for _, days := range customers {
+		if n, _ := slices.BinarySearch(days, today+1); n > 0 {
+			out = append(out, days[:n])
+		}
+	}
+	return out
+}
+
+// LastBusyDay returns the day on which a shop's history ends, at most today. The days after an old
+// export must not count as days on which everybody stayed away, even if a few test orders follow.
+func LastBusyDay(customers [][]int32, today int32) int32 {
+	const strayShare = .005
+	last := make([]int32, 0, len(customers))
+	for _, days := range customers {
+		last = append(last, days[len(days)-1])
+	}
+	if len(last) == 0 {
+		return today
+	}
+	slices.Sort(last)
+	// Stray orders are few, and much later than the others.
+	end := len(last) - 1
+	for i := end; i > 0 && float64(len(last)-i) <= strayShare*float64(len(last)); i-- {
+		if last[i]-last[i-1] > daysPerWeek {
+			end = i - 1
+		}
+	}
+	return min(today, last[end])
+}
+
+// observedGap is the time after a shopping day, in horizons. The gap was longer than from. It ended
+// at to or before; to is 0 if it has not ended.
+type observedGap struct {
+	covariates
+	from, to, weight float64
+}
+
+// observeGaps returns the gaps as they were known at the end of a day, or a sample of them.
+//
+// The gaps of frequent buyers weigh less, since they would otherwise decide the fit, and only some
+// of the lightest are kept. Both depend on the time before a gap only, so neither favours short gaps.
+func observeGaps(customers [][]int32, end int32, horizon int) (out []observedGap) {
+	const minWeight = .3
+	each := func(visit func(p *past, rest []int32, weight float64)) {
+		for _, days := range customers {
+			p := newPast(horizon)
+			for i := 0; i < len(days) && days[i] < end; i++ {
+				if i > 0 {
+					p.add(days[i] - days[i-1])
+				}
+				visit(&p, days[i:], min(1, 1.5/(1+p.fast)))
+			}
+		}
+	}
+	var total, credit float64
+	each(func(_ *past, _ []int32, weight float64) { total += min(1, weight/minWeight) })
+	each(func(p *past, rest []int32, weight float64) {
+		if credit += min(1, weight/minWeight) * min(1, maxGaps/total); credit < 1 {
+			return
+		}
+		credit--
+		o := observedGap{covariates: p.covariates(), weight: max(weight, minWeight), from: float64(end-rest[0]) / p.horizon}
+		if len(rest) > 1 && rest[1] <= end {
+			step := math.Ceil(float64(rest[1]-rest[0]) * stepsPerHorizon / p.horizon)
+			o.from, o.to = (step-1)/stepsPerHorizon, min(step/stepsPerHorizon, o.from)
+		}
+		out = append(out, o)
+	})
+	return out
+}
+
+// logLikelihood returns the logarithm of the chance of an observation, and its derivatives as
+// [gap.longer] does.
+func (g gap) logLikelihood(o *observedGap) (ln float64, derivatives gapFields) {
+	chance, derivatives := g.longer(o.from)
+	if o.to > 0 {
+		later, less := g.longer(o.to)
+		chance -= later
+		for i := range derivatives {
+			derivatives[i] -= less[i]
+		}
+	}
+	chance = max(chance, minChance)
+	for i := range derivatives {
+		derivatives[i] /= chance
+	}
+	return math.Log(chance), derivatives
+}
+
+const weightCount = len(weights{})
+
+// gapsLoss is the negative log-likelihood of some gaps plus the shrinkage, at some weights. The
+// products of the gaps' gradients stand for its Hessian (Berndt, Hall, Hall and Hausman, 1974).
+type gapsLoss struct {
+	gaps     []observedGap
+	at       []float64
+	value    float64
+	gradient [weightCount]float64
+	hessian  [weightCount * weightCount]float64 // the upper triangle
+}
+
+// evaluate computes the loss at some weights, unless it is known there.
+func (l *gapsLoss) evaluate(x []float64) *gapsLoss {
+	if slices.Equal(x, l.at) {
+		return l
+	}
+	*l = gapsLoss{gaps: l.gaps, at: slices.Clone(x)}
+	w := weights(x)
+	for i := range l.gaps {
+		o := &l.gaps[i]
+		ln, derivatives := w.gapAfter(o.covariates).logLikelihood(o)
+		l.value -= o.weight * ln
+		var own [weightCount]float64
+		for k := range own {
+			own[k] = derivatives[k/len(o.covariates)] * o.covariates[k%len(o.covariates)]
+		}
+		for k, v := range &own {
+			v *= o.weight
+			l.gradient[k] -= v
+			for j := k; j < weightCount; j++ {
+				l.hessian[k*weightCount+j] += v * own[j]
+			}
+		}
+	}
+	for k, prior := range &typical {
+		l.value += shrinkage * (x[k] - prior) * (x[k] - prior) / 2
+		l.gradient[k] += shrinkage * (x[k] - prior)
+		l.hessian[k*weightCount+k] += shrinkage
+	}
+	return l
+}
+
+// fitWeights returns the most likely weights, by Newton's method.
+func fitWeights(gaps []observedGap) weights {
+	l := &gapsLoss{gaps: gaps}
+	// A line search that finds no better point has come as close as numbers allow: that is no failure.
+	result, _ := optimize.Minimize(optimize.Problem{
+		Func: func(x []float64) float64 { return l.evaluate(x).value },
+		Grad: func(out, x []float64) { copy(out, l.evaluate(x).gradient[:]) },
+		Hess: func(out *mat.SymDense, x []float64) {
+			out.CopySym(mat.NewSymDense(weightCount, l.evaluate(x).hessian[:]))
+		},
+	}, slices.Clone(typical[:]), &optimize.Settings{
+		MajorIterations: 40, Converger: &optimize.FunctionConverge{Absolute: .1, Iterations: 2},
+	}, &optimize.Newton{Linesearcher: &optimize.Backtracking{}})
+	if result == nil || math.IsNaN(result.F) || math.IsInf(result.F, 0) {
+		return typical
+	}
+	return weights(result.X)
+}
+
+// The rule of the audience about_to_leave, for which the threshold is chosen: regular customers have
+// regularDays shopping days and have been away for less than two horizons. They are late after a
+// purchase cycle.
+const (
+	regularDays = 4
+	// leavingShare is the share of the regular customers who are late and below the threshold.
+	leavingShare = .2
+	// maxThreshold keeps the audience small in a shop that loses hardly anybody. defaultThreshold is
+	// for a shop with fewer than minRegulars regular customers.
+	maxThreshold, defaultThreshold = .8, .5
+	minRegulars                    = 50
+)
+
+// chooseThreshold returns the chance below which the late regular customers are a fifth of all
+// regular ones. A fixed threshold would flag hardly any customer of a grocer, or most of a music shop.
+func (m *Returns) chooseThreshold(customers [][]int32) float64 {
+	var late []float64
+	regulars := 0
+	for _, days := range customers {
+		away := int(m.Day - days[len(days)-1])
+		if len(days) < regularDays || away >= 2*m.Long {
+			continue
+		}
+		if regulars++; away >= m.Cycle {
+			late = append(late, m.ProbabilityOf(days, m.Day))
+		}
+	}
+	if regulars < minRegulars {
+		return defaultThreshold
+	}
+	slices.Sort(late)
+	if n := int(leavingShare * float64(regulars)); n < len(late) {
+		return min(math.Round(late[n]*1000)/1000, maxThreshold)
+	}
+	return maxThreshold
+}
