@@ -18,6 +18,8 @@ import (
 
 	"footfall/actors/audiences"
 	"footfall/actors/fold"
+	"footfall/behavior/cycle"
+	"footfall/behavior/value"
 	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -369,22 +371,27 @@ func TestChancesAfterImport(t *testing.T) {
 		n.audiences = rules(t, "gone", "return_probability < 0.2", "coming", "return_probability > 0.8")
 		n.start()
 		defer n.closeStore()
+		days := make([][]int32, 60)
 		for week := range 52 {
-			for i := range 60 {
+			for i := range days {
 				if i < 20 && week > 40-i {
 					continue
 				}
+				days[i] = append(days[i], int32(7*week))
 				order := purchase(fmt.Sprint("c", i), fmt.Sprint(week), clock.now().AddDate(0, 0, 7*(week-52)), "10.00")
 				order.Producer, order.Sequence = fold.ImportProducer+"x", uint64(100*week+i+1)
 				n.publish(order)
 			}
 		}
+		shop := value.NewShop(cycle.Settings{})
+		shop.Returns = value.FitReturns(days, 7*52, shop.Horizons)
+		n.host.SetShop(shop)
 		require.NoError(t, n.host.WaitIdle(t.Context(), true))
 		all, members := n.committed()
 		for _, tr := range all { // nobody came and went with a half of the history
 			require.Equal(t, "entered import", tr.GetChange()+" "+tr.GetCause(), tr.GetCustomerId())
 		}
-		for i := range 15 { // there is nothing to compare the longest absences with
+		for i := range 20 {
 			require.Equal(t, []string{"gone"}, members[fmt.Sprint("c", i)], "c%d", i)
 		}
 		for i := 20; i < 60; i++ {
