@@ -81,13 +81,35 @@ func (p *past) covariates() covariates {
 	return covariates{1, count, covered, math.Log(p.days), 1 / p.days, math.Log1p(p.fast), (count - covered) * (count - covered) / 2}
 }
 
-// weights has the coefficients of three regressions, one after the other: for the log-odds of
-// [gap.lapse], and for the logarithms of [gap.scale] and [gap.shape]. The last one is the logarithm
-// of [gap.revival]. That is the same for all customers, because few shops have the data for more.
-type weights [3*len(covariates{}) + 1]float64
-
-// gapFields has a number for each field of [gap].
+// gapFields has a number for each field of [gap]: for the log-odds of lapse, and for the logarithms
+// of the others.
 type gapFields [4]float64
+
+// The indexes of [gapFields].
+const (
+	lapse = iota
+	scale
+	shape
+	revival
+)
+
+// terms are the terms of the regressions, with their weights in a shop without data: customers go on
+// at their recent rate, and each shopping day makes a lapse less likely.
+//
+// Only scale has the squared rate, which would distort the others for very frequent buyers. revival
+// is the same for all customers, because few shops have the data for more.
+var terms = [...]struct {
+	field, covariate int
+	typical          float64
+}{
+	{lapse, 0, -1}, {lapse, 1, 0}, {lapse, 2, 0}, {lapse, 3, -1}, {lapse, 4, 0}, {lapse, 5, 0},
+	{scale, 0, 0}, {scale, 1, -1}, {scale, 2, 1}, {scale, 3, 0}, {scale, 4, 0}, {scale, 5, 0}, {scale, 6, 0},
+	{shape, 0, .5}, {shape, 1, 0}, {shape, 2, 0}, {shape, 3, .3}, {shape, 4, 0}, {shape, 5, 0},
+	{revival, 0, -1},
+}
+
+// weights has a weight for each of [terms].
+type weights [len(terms)]float64
 
 // gap is the distribution of the time from a shopping day to the next, in horizons. It is a mixture
 // of two Lomax distributions, for active customers and for lapsed ones.
@@ -102,16 +124,15 @@ type gap struct {
 func (w *weights) gapAfter(c covariates) gap {
 	var out gapFields
 	for k, weight := range w {
-		out[k/len(c)] += weight * c[k%len(c)]
+		out[terms[k].field] += weight * c[terms[k].covariate]
 	}
 	for i := range out {
 		out[i] = math.Exp(min(max(out[i], -maxLog), maxLog))
 	}
-	return gap{out[0] / (1 + out[0]), out[1], out[2], out[3]}
+	return gap{out[lapse] / (1 + out[lapse]), out[scale], out[shape], out[revival]}
 }
 
-// longer returns the chance that a gap is longer than a time, and its derivatives by the log-odds
-// of lapse and the logarithms of the other fields.
+// longer returns the chance that a gap is longer than a time, and its derivatives.
 func (g gap) longer(t float64) (chance float64, derivatives gapFields) {
 	lnActive, lnLapsed := -g.shape*math.Log1p(t/(g.scale*g.shape)), -g.revival*math.Log1p(t)
 	active, lapsed := (1-g.lapse)*math.Exp(lnActive), g.lapse*math.Exp(lnLapsed)

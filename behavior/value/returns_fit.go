@@ -10,15 +10,6 @@ import (
 	"footfall/behavior/cycle"
 )
 
-// typical are the weights of a shop without data: customers go on at their recent rate, and each
-// shopping day makes it less likely that they lapse.
-var typical = weights{
-	-1, 0, 0, -1, 0, 0, 0,
-	0, -1, 1, 0, 0, 0, 0,
-	.5, 0, 0, .3, 0, 0, 0,
-	-1,
-}
-
 const (
 	// shrinkage pulls the weights towards the typical ones, like a normal prior with this precision.
 	shrinkage = 8
@@ -27,7 +18,7 @@ const (
 	stepsPerHorizon = 4
 	// minChance limits the influence of a single gap.
 	minChance = 1e-12
-	// maxGaps bounds the gaps of a fit, and so its time: less than a second.
+	// maxGaps bounds the gaps of a fit, and so its time: about a second.
 	maxGaps = 80_000
 )
 
@@ -143,6 +134,7 @@ const weightCount = len(weights{})
 // products of the gaps' gradients stand for its Hessian (Berndt, Hall, Hall and Hausman, 1974).
 type gapsLoss struct {
 	gaps     []observedGap
+	prior    weights
 	at       []float64
 	value    float64
 	gradient [weightCount]float64
@@ -154,7 +146,7 @@ func (l *gapsLoss) evaluate(x []float64) *gapsLoss {
 	if slices.Equal(x, l.at) {
 		return l
 	}
-	*l = gapsLoss{gaps: l.gaps, at: slices.Clone(x)}
+	*l = gapsLoss{gaps: l.gaps, prior: l.prior, at: slices.Clone(x)}
 	w := weights(x)
 	for i := range l.gaps {
 		o := &l.gaps[i]
@@ -162,7 +154,7 @@ func (l *gapsLoss) evaluate(x []float64) *gapsLoss {
 		l.value -= o.weight * ln
 		var own [weightCount]float64
 		for k := range own {
-			own[k] = derivatives[k/len(o.covariates)] * o.covariates[k%len(o.covariates)]
+			own[k] = derivatives[terms[k].field] * o.covariates[terms[k].covariate]
 		}
 		for k, v := range &own {
 			v *= o.weight
@@ -172,7 +164,7 @@ func (l *gapsLoss) evaluate(x []float64) *gapsLoss {
 			}
 		}
 	}
-	for k, prior := range &typical {
+	for k, prior := range &l.prior {
 		l.value += shrinkage * (x[k] - prior) * (x[k] - prior) / 2
 		l.gradient[k] += shrinkage * (x[k] - prior)
 		l.hessian[k*weightCount+k] += shrinkage
@@ -180,9 +172,26 @@ func (l *gapsLoss) evaluate(x []float64) *gapsLoss {
 	return l
 }
 
-// fitWeights returns the most likely weights, by Newton's method.
+// fitWeights returns the most likely weights. In a shop where nobody lapses, shrinkage would leave
+// each customer a small chance to, which then decides the forecast after a long gap. So a model
+// without lapses competes, and wins if it is clearly more likely.
 func fitWeights(gaps []observedGap) weights {
-	l := &gapsLoss{gaps: gaps}
+	const never, clearly = -2 * maxLog, 3
+	var prior weights
+	for k := range terms {
+		prior[k] = terms[k].typical
+	}
+	with, loss := (&gapsLoss{gaps: gaps, prior: prior}).minimize(prior)
+	start := with
+	start[0], prior[0] = never, never
+	if without, other := (&gapsLoss{gaps: gaps, prior: prior}).minimize(start); other < loss-clearly {
+		return without
+	}
+	return with
+}
+
+// minimize returns the weights with the lowest loss, by Newton's method, and that loss.
+func (l *gapsLoss) minimize(start weights) (weights, float64) {
 	// A line search that finds no better point has come as close as numbers allow: that is no failure.
 	result, _ := optimize.Minimize(optimize.Problem{
 		Func: func(x []float64) float64 { return l.evaluate(x).value },
@@ -190,13 +199,13 @@ func fitWeights(gaps []observedGap) weights {
 		Hess: func(out *mat.SymDense, x []float64) {
 			out.CopySym(mat.NewSymDense(weightCount, l.evaluate(x).hessian[:]))
 		},
-	}, slices.Clone(typical[:]), &optimize.Settings{
+	}, start[:], &optimize.Settings{
 		MajorIterations: 40, Converger: &optimize.FunctionConverge{Absolute: .1, Iterations: 2},
 	}, &optimize.Newton{Linesearcher: &optimize.Backtracking{}})
 	if result == nil || math.IsNaN(result.F) || math.IsInf(result.F, 0) {
-		return typical
+		return start, math.Inf(1)
 	}
-	return weights(result.X)
+	return weights(result.X), result.F
 }
 
 // The rule of the audience about_to_leave, for which the threshold is chosen: regular customers have
@@ -205,14 +214,14 @@ func fitWeights(gaps []observedGap) weights {
 const (
 	regularDays = 4
 	// leavingShare is the share of the regular customers who are late and below the threshold.
-	leavingShare = .2
+	leavingShare = .25
 	// maxThreshold keeps the audience small in a shop that loses hardly anybody. defaultThreshold is
 	// for a shop with fewer than minRegulars regular customers.
 	maxThreshold, defaultThreshold = .8, .5
 	minRegulars                    = 50
 )
 
-// chooseThreshold returns the chance below which the late regular customers are a fifth of all
+// chooseThreshold returns the chance below which the late regular customers are a quarter of all
 // regular ones. A fixed threshold would flag hardly any customer of a grocer, or most of a music shop.
 func (m *Returns) chooseThreshold(customers [][]int32) float64 {
 	var late []float64

@@ -23,7 +23,7 @@ var shopVariables = [...]shopVariable{
 	{"horizon_days", "the shop's horizon in days: the period of its forecasts", func(s *value.Shop) float64 { return float64(s.Long) }, false},
 	{"shop_order_value", "the shop's typical order: half of the buyers reach it on average", func(s *value.Shop) float64 { return cmp.Or(s.OrderValue, math.NaN()) }, false},
 	{"shop_top_spend", "the `spend` that a fifth of the shop's buyers reach", func(s *value.Shop) float64 { return cmp.Or(s.TopSpend, math.NaN()) }, false},
-	{"shop_return_threshold", "the `return_probability` below which a fifth of the shop's regular customers are late; at most 0.8", returnThreshold, true},
+	{"shop_return_threshold", "the `return_probability` below which a quarter of the shop's regular customers are late; at most 0.8", returnThreshold, true},
 }
 
 func returnThreshold(s *value.Shop) float64 {
