@@ -35,13 +35,17 @@ func TestRecommendations(t *testing.T) {
 		}
 		return list, ids
 	}
+	n.putProducts(t, &footfallv1.Product{ProductId: "tea", Name: "Green tea", Category: "Drinks"}, &footfallv1.Product{ProductId: "bag", ExcludeFromRecommendations: true})
+	early, err := n.ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{LikelyToBuy: "tea"})
+	require.NoError(t, err)
+	require.Contains(t, fmt.Sprint(early.GetWarnings()), "statistics are not computed yet")
+
 	n.publish(t, basket("no-products", "1", 1, ""))
 	n.waitIdle(t)
 	list, ids := recommend(t, &footfallv1.RecommendRequest{CustomerId: "no-products"})
 	require.Empty(t, ids)
 	require.Contains(t, list.GetNotes()[1], "No order of the shop names a product")
 
-	n.putProducts(t, &footfallv1.Product{ProductId: "tea", Name: "Green tea", Category: "Drinks"}, &footfallv1.Product{ProductId: "bag", ExcludeFromRecommendations: true})
 	events := []*footfallv1.Event{basket("ann", "1", 0, "tea", "bag", "bread"), basket("ann", "2", 7, "tea", "bag"), view("visitor", "1", monday)}
 	for i := range 30 {
 		events = append(events, basket(fmt.Sprint("tea-", i), "1", 1, "bread", "bag", "tea", "honey"), basket(fmt.Sprint("beer-", i), "1", 1, "bread", "bag", "beer"))
@@ -75,6 +79,7 @@ func TestRecommendations(t *testing.T) {
 			for r := (&footfallv1.ListCustomersRequest{LikelyToBuy: target, Limit: 25, Count: true}); ; {
 				page, err := n.ListCustomers(t.Context(), r)
 				require.NoError(t, err)
+				require.Empty(t, page.GetWarnings())
 				require.EqualValues(t, 63, page.GetTotal(), "all but the visitor and the till")
 				all = append(all, page.GetCustomers()...)
 				if r.Page = page.GetNextPage(); r.GetPage() == "" {

@@ -71,6 +71,9 @@ func (s *Stats) Popular() iter.Seq[Product] {
 	return slices.Values(s.products)
 }
 
+// SalesEnded reports whether the shop has sold next to nothing for four weeks, as in an old export.
+func (s *Stats) SalesEnded() bool { return s != nil && s.Day-s.Through >= usualWindow }
+
 // comparePopularity defines the order of [Stats.Popular].
 func comparePopularity(a, b *Product) int {
 	switch {

@@ -72,8 +72,9 @@ func LastSunday(day, horizon int32) int32 {
 }
 
 // Cases yields a case for each customer who has bought products both up to a day and within the
-// horizon after it. Candidates and features use nothing after the day. If the cases would have more
-// than about maxRows candidates, it draws some of them, different ones for each day.
+// horizon after it. Candidates and features use no order after the day, but later refunds apply. If
+// the cases would have more than about maxRows candidates, it draws some of them, different ones
+// for each day.
 func (b *Backtest) Cases(day int32, maxRows int) iter.Seq[Case] {
 	return func(yield func(Case) bool) {
 		rows := 0

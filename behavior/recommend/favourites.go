@@ -159,8 +159,9 @@ func (t *tally) compareWithOthers(purchases int, s *productstats.Stats, c *catal
 	if s == nil || s.Purchases <= all {
 		return
 	}
-	// The statistics include the customer. A target that nobody else buys counts as bought once.
-	others := max(t.share(s, c)*s.Purchases-own, 1) / max(s.Purchases-all, 1)
+	// The statistics include the customer. A target that nobody else buys counts as bought once in
+	// their sample, which can't tell a rarer one from that.
+	others := max(t.share(s, c)*s.Purchases-own, 1/s.Share) / max(s.Purchases-all, 1)
 	expected := others * all
 	t.TimesOthers = own / expected
 	t.evidence = own*math.Log(t.TimesOthers) - own + expected // of two Poisson distributions

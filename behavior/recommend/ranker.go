@@ -64,9 +64,9 @@ var gains = func() (all [ListLength + 1]float64) {
 // in a small basket counts more, so that every basket counts the same.
 func Gain(basketSize int) float64 { return gains[min(basketSize, ListLength)] }
 
-// weighBaskets sets p.baskets, one for each of p.Days. It returns their sum, the newest one with a
-// product, and the number of visits.
-func (p *Purchases) weighBaskets() (sum basket, newest int, visits int32) {
+// weighBaskets sets p.baskets as of a day, one for each of p.Days. It returns their sum, the newest
+// one with a product, and the number of visits.
+func (p *Purchases) weighBaskets(today int32) (sum basket, newest int, visits int32) {
 	p.baskets = append(p.baskets[:0], make([]basket, len(p.Days))...)
 	for _, b := range p.purchases {
 		p.baskets[b.visit].size++
@@ -78,7 +78,7 @@ func (p *Purchases) weighBaskets() (sum basket, newest int, visits int32) {
 		}
 		b.later, b.gain = visits, Gain(int(b.size))
 		for j := range b.byDay {
-			b.byDay[j] = math.Exp2(-float64(p.Today-p.Days[i]) / dayHalfLives[j])
+			b.byDay[j] = math.Exp2(-float64(today-p.Days[i]) / dayHalfLives[j])
 			b.byVisit[j] = math.Exp2(-float64(visits) / visitHalfLives[j])
 			b.gains[j] = b.byVisit[j] * b.gain
 		}
@@ -94,10 +94,14 @@ func (p *Purchases) AppendFeatures(rows []float32, list []Candidate, s *products
 	if len(list) == 0 {
 		return rows
 	}
-	all, newest, n := p.weighBaskets()
+	today := p.Today
+	if s.SalesEnded() { // the ranker has learned from days with sales, and knows no pause of years
+		today = max(s.Through, p.Days[len(p.Days)-1])
+	}
+	all, newest, n := p.weighBaskets(today)
 	visits := float64(n)
 	customer := [...]float32{
-		log1p(visits), log1p(all.byDay[1]), log1p(p.Today - p.Days[newest]),
+		log1p(visits), log1p(all.byDay[1]), log1p(today - p.Days[newest]),
 		log1p(float64(all.size) / visits), log1p(p.baskets[newest].size), log1p(float64(all.size) / float64(len(p.Products))),
 	}
 	rows = slices.Grow(rows, len(list)*len(FeatureNames))
@@ -112,7 +116,7 @@ func (p *Purchases) AppendFeatures(rows []float32, list []Candidate, s *products
 			log1p(purchases), log1p(own.byDay[0]), log1p(own.byDay[1]), log1p(own.byDay[2]),
 			float32(purchases/visits), float32(own.byVisit[0]/all.byVisit[0]), float32(own.byVisit[1]/all.byVisit[1]),
 			float32(own.gain/purchases), float32(own.gains[1]/all.byVisit[1]), float32(own.gains[2]/all.byVisit[2]),
-			log1p(p.Today-p.Days[last]), log1p(p.Today-p.Days[first]), log1p(p.baskets[last].later),
+			log1p(today-p.Days[last]), log1p(today-p.Days[first]), log1p(p.baskets[last].later),
 			log1p(float64(p.Days[last]-p.Days[first])/max(purchases-1, 1)))
 		rows = append(rows, customer[:]...)
 		shop := s.Get(list[i].ID)

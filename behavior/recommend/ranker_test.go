@@ -70,6 +70,20 @@ func TestCasesHaveTheServedFeatures(t *testing.T) {
 	require.Less(t, len(some), len(cases))
 }
 
+// An export that ended years ago has the features of its last day, which the ranker has learned from.
+func TestFeaturesOfAnOldExport(t *testing.T) {
+	const age = 3000
+	ann, bob := newCustomer(t).buy(age+30, "tea", "milk").buy(age+5, "tea"), newCustomer(t).buy(age, "tea")
+	featuresOn := func(day int32) []float32 {
+		var p recommend.Purchases
+		p.Load(ann.history, day)
+		stats := sampleOf(day, ann, bob).Counts(day)
+		return p.AppendFeatures(nil, p.BuyAgain(stats.Formula(), stats, nil, recommend.Reranked), stats)
+	}
+	require.Equal(t, featuresOn(today-age), featuresOn(today))
+	require.NotEqual(t, featuresOn(today-age), featuresOn(today-age+7), "a short pause counts")
+}
+
 // The outcome is the first basket within the horizon, with the products that are no candidates.
 func TestOutcomeOfACase(t *testing.T) {
 	backtest := recommend.Backtest{Formula: productstats.DefaultFormula, Horizon: 10, Sample: sampleOf(today,

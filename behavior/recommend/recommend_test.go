@@ -188,6 +188,16 @@ func TestNewAndPopularProducts(t *testing.T) {
 	require.Empty(t, p.New(nil, products, 10), "without statistics")
 }
 
+// A product that a sample of 1% lacks may have a hundred purchases.
+func TestTimesOthersFromASample(t *testing.T) {
+	sample := sampleOf(today, newCustomer(t).buy(1, "bread", "milk"))
+	sample.Offered = .01
+	c := newCustomer(t).buy(3, "saffron").buy(2, "saffron").buy(1, "saffron")
+	f := recommend.FindFavourites(c.history, today, sample.Counts(today), nil, 1)
+	require.InDelta(t, 197./100, f.Top[recommend.KindProduct][0].TimesOthers, 1e-3)
+	require.Empty(t, f.MoreThanOthers)
+}
+
 func TestFavourites(t *testing.T) {
 	others, products := teaShop(t)
 	c := newCustomer(t)

@@ -52,6 +52,9 @@ func (s *Customers) list(ctx context.Context, r *footfallv1.ListCustomersRequest
 	out, err := lists.Collect(ctx, r, audience, s.id.Shards, s.selectCustomers)
 	if err == nil && r.GetPage() == "" {
 		out.Warnings = s.names.Warnings(ctx, sel.Where, sel.Order)
+		if sel.LikelyToBuy != nil && s.productStats() == nil {
+			out.Warnings = append(out.Warnings, warningNoStats)
+		}
 	}
 	return out, err
 }

@@ -31,11 +31,14 @@ const (
 	noteShared        = "This ID is shared by many people, so it has no preferences of its own."
 	noteNoOrders      = "The customer has no orders."
 	noteNoProducts    = "The customer's orders name no products."
-	noteNoStats       = "The shop's product statistics are not computed yet, so %s are missing. Ask again in a moment."
+	noteNoStats       = "The shop's product statistics are not computed yet, so %s are missing. They follow a few seconds after the first orders."
 	noteNoSales       = "No order of the shop names a product, so there is nothing to recommend. Send product_id with each line item."
 	noteNoCatalogue   = "There is no catalogue, so products have no names, categories or brands. Load one with 'footfall import'."
 	noteNothingIsLeft = "The customer has bought all products, or the catalogue excludes them from recommendations."
 )
+
+// warningNoStats is the warning of a list of likely buyers without statistics.
+const warningNoStats = "the shop's product statistics are not computed yet, so the order of likely buyers is preliminary; ask again in a moment"
 
 // purchasesPool keeps the buffers of recommendations, which would cost more than the computation.
 var purchasesPool = sync.Pool{New: func() any { return new(recommend.Purchases) }}
