@@ -138,7 +138,7 @@ def write(folder: Path, document: dict[str, Any]) -> None:
 
 def inputs(document: dict[str, Any]) -> tuple[str, ...]:
     """Returns the inputs of a contract, as :meth:`training.table.Table.tensors` takes them."""
-    names = ("sequence",) if any(part["name"] == "sequence" for part in document["inputs"]) else ()
+    names = tuple(part["name"] for part in document["inputs"] if part["name"] in ("sequence", CANDIDATES))
     return names + tuple(n for part in document["inputs"] if part["name"] == "features" for n in part["features"])
 
 
