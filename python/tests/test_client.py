@@ -85,7 +85,6 @@ def test_lists_are_read_to_their_end(shop: footfall.Client, monkeypatch: pytest.
     assert "customer_id" in shop.audience("first_order")
 
 
-@pytest.mark.filterwarnings("ignore::footfall.FootfallWarning")
 @slow
 def test_a_report_has_typed_columns(shop: footfall.Client) -> None:
     report = shop.report("sales", by=["product"], from_=date(2026, 3, 1), to="2026-03-31").set_index("product")
@@ -94,7 +93,6 @@ def test_a_report_has_typed_columns(shop: footfall.Client) -> None:
     assert report.attrs["currency"] == "USD"
 
 
-@pytest.mark.filterwarnings("ignore::footfall.FootfallWarning")
 def test_recommendations(shop: footfall.Client) -> None:
     products = shop.recommend("a/b ü", wait_for="3")
     assert products["product_id"][0] == "0012"
@@ -136,7 +134,6 @@ def test_failed_calls_are_retried(proxy: str, faults: list[Fault]) -> None:
         footfall.Client(proxy, retry_timeout=0).customer("ray")
 
 
-@pytest.mark.filterwarnings("ignore::footfall.FootfallWarning")
 @slow
 def test_partial_answers_raise(proxy: str, faults: list[Fault], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_client, "_PAGE_SIZE", 2)

@@ -1,12 +1,14 @@
 """Executes notebooks from start to end and keeps their output in them: ``python training/notebooks/run.py [FILE…]``.
 
-It reads the shop of the node in FOOTFALL_NODE. Without one it starts the demonstration, which takes a minute more.
+It reads the shop of the node whose HTTP address is in FOOTFALL_URL, and whose gRPC address is in FOOTFALL_NODE. Without
+them it starts the demonstration, which takes a minute more.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -17,12 +19,15 @@ from pathlib import Path
 import nbformat
 from nbclient import NotebookClient
 from nbclient.exceptions import CellExecutionError
-from shop import CHECKOUT
+
+CHECKOUT = Path(__file__).parents[2]
+# The progress and the temporary file of `footfall features` differ in each run.
+EXPORT_OUTPUT = re.compile(r"^export \d|features\.parquet: ")
 
 
 @contextlib.contextmanager
 def demonstration() -> Iterator[None]:
-    """Runs a node with the demonstration data, which notebooks find in FOOTFALL_NODE.
+    """Runs a node with the demonstration data, which notebooks find in FOOTFALL_URL and FOOTFALL_NODE.
 
     Raises:
         RuntimeError: if the node ends before it has loaded the data.
@@ -37,7 +42,7 @@ def demonstration() -> Iterator[None]:
         try:
             if not any(line.startswith("The node is running") for line in demo.stdout):
                 raise RuntimeError("the demonstration has ended before its data was loaded")
-            os.environ["FOOTFALL_NODE"] = node
+            os.environ.update(FOOTFALL_URL=listen, FOOTFALL_NODE=node)
             yield
         finally:
             demo.terminate()
@@ -51,6 +56,9 @@ def execute(path: Path) -> None:
     NotebookClient(
         notebook, timeout=900, record_timing=False, resources={"metadata": {"path": str(path.parent)}}
     ).execute()
+    for cell in notebook.cells:
+        if cell.cell_type == "code":
+            cell.outputs = [out for out in cell.outputs if not EXPORT_OUTPUT.search(out.get("text", ""))]
     nbformat.write(notebook, path)
     print(f"{path.name}: {time.monotonic() - start:.0f} s", flush=True)
 
@@ -58,7 +66,11 @@ def execute(path: Path) -> None:
 def main() -> int:
     """Executes the named notebooks, or all; returns the exit code."""
     notebooks = [Path(p) for p in sys.argv[1:]] or sorted(Path(__file__).parent.glob("*.ipynb"))
-    with contextlib.nullcontext() if "FOOTFALL_NODE" in os.environ else demonstration():
+    named = {"FOOTFALL_URL", "FOOTFALL_NODE"} & os.environ.keys()
+    if len(named) == 1:
+        print("set both FOOTFALL_URL (the node's HTTP address) and FOOTFALL_NODE (its gRPC address)", file=sys.stderr)
+        return 2
+    with contextlib.nullcontext() if named else demonstration():
         for path in notebooks:
             try:
                 execute(path)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import logging
 import os
 import time
 from collections import Counter
@@ -29,6 +30,8 @@ _PAGE_SIZE = 2000
 _MAX_PROFILES = 1000
 # The warehouse may lack the events that others have published in this many seconds.
 _FLUSH_INTERVAL = 60
+# The amounts of a profile, which are text in JSON.
+_MONEY_FIELDS = {"lifetime": ("spend", "discount", "held", "first_day_spend"), "return_forecast": ("money_at_stake",)}
 
 
 @dataclass(frozen=True)
@@ -138,8 +141,9 @@ class Client:
         profile = self.get("/v1/customers:get", id=customer_id, at=at, wait_for=wait_for)
         if profile["as_of"].get("partial"):
             warn(f"the warehouse lacks earlier events of customer {customer_id}, so the profile may be incomplete")
-        for name in ("spend", "discount", "held", "first_day_spend"):
-            profile["lifetime"][name] = Decimal(profile["lifetime"][name])
+        for part, names in _MONEY_FIELDS.items():
+            if part in profile:
+                profile[part] |= {name: Decimal(profile[part][name]) for name in names}
         return cast("Customer", profile)
 
     def explain(self, customer_id: str, model: str) -> Explanation:
@@ -260,7 +264,7 @@ class Client:
         """
         answer = self.get(_customer_path(customer_id, "favourites"), limit=limit)
         lists = ("products", "categories", "brands", "departments", "stores", "more_than_others", "stopped")
-        rows = [row | {"list": name} for name in lists for row in answer.pop(name)]
+        rows = [row | {"list": name, "name": row["name"] or row["id"]} for name in lists for row in answer.pop(name)]
         columns = dict.fromkeys(("list", "kind", "id", "name"), "text") | {"shopping_days": "count", "spend": "money"}
         columns |= {"last_date": "date", "times_others": "number", "stopped": "flag", "reason": "text"}
         return _annotate(_frames.of_rows(rows, columns), answer)
@@ -318,9 +322,9 @@ def _customer_path(customer_id: str, call: str) -> str:
 
 
 def _annotate(frame: pd.DataFrame, answer: JSON) -> pd.DataFrame:
-    """Adds the rest of an answer to its rows, and issues its notes as warnings."""
+    """Adds the rest of an answer to its rows, and logs its notes, which most reports have."""
     for note in answer["notes"]:
-        warn(note)
+        logging.getLogger("footfall").warning("%s", note)
     frame.attrs.update(answer.items())
     return frame
 

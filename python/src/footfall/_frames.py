@@ -78,7 +78,7 @@ def of_profiles(profiles: Sequence[JSON]) -> pd.DataFrame:
     columns = {"customer_id": "text", "purchases": "count", "spend": "money", "segment": "text"}
     rows = []
     for p in profiles:
-        numbers = {"return_probability": p.get("return_probability", {}).get("probability")}
+        numbers = {"return_probability": p.get("return_forecast", {}).get("return_probability")}
         numbers |= {s["model"]: s["value"] for s in p["scores"] if s.get("kind") != "segment"} | p["features"]
         columns |= {name: "number" for name in numbers if name not in columns}
         rows.append(numbers | p["lifetime"] | {"customer_id": p["customer_id"], "segment": p["segment"]})

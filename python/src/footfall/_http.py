@@ -39,7 +39,8 @@ class Transport:
             raise ValueError(f"token: refusing to send it unencrypted to {url}; use https://")
         self._url, self._retry_timeout = url.rstrip("/"), retry_timeout
         # A file with the output of `footfall auth token` has more text after the token.
-        self._headers = {"Authorization": f"Bearer {word}" for word in (token or "").split()[:1]}
+        words = (token or "").split()
+        self._headers = {"Authorization": f"Bearer {words[0]}"} if words else {}
         self._pool = urllib3.PoolManager(
             ssl_context=ssl.create_default_context(cafile=ca_file) if parts.scheme == "https" else None,
             timeout=urllib3.Timeout(connect=_CONNECT_TIMEOUT, read=timeout),

@@ -122,5 +122,5 @@ class Customer(TypedDict):
     consents: list[dict[str, Any]]
     cart: list[dict[str, Any]]
     rhythm: NotRequired[dict[str, float]]
-    return_probability: NotRequired[dict[str, Any]]
+    return_forecast: NotRequired[dict[str, Any]]
     explanation: NotRequired[Explanation]
