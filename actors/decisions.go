@@ -306,7 +306,12 @@ func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences
 	}
 	c.SetCause(audiences.NoCause)
 	c.SetAwaitsScores(false)
-	c.SetPreviousCause(audiences.NoCause)
+	// The scores of an import stay its effect, even if a new fit has the customer compared first.
+	kept := audiences.NoCause
+	if c.PreviousCause() == audiences.Import && c.Has(residents.Unscored|residents.Scoring) {
+		kept = audiences.Import
+	}
+	c.SetPreviousCause(kept)
 	id := bytesString(c.ID())
 	trigger, wait := d.imports.Take(id, cause)
 	if cause == audiences.Erase || !c.Record().Exists() {
@@ -349,7 +354,7 @@ func (d *decisions) decideRules(set *audiences.Set, slot uint32, cause audiences
 		cause, renewed = audiences.Merge, false
 	}
 	c.Set(residents.Deciding)
-	c.SetPreviousCause(cause)
+	c.SetPreviousCause(max(cause, kept))
 	d.addTransitions(slot, string(c.ID()), changes, max(cause, audiences.Time), renewed)
 }
 

@@ -384,7 +384,7 @@ func TestChancesAfterImport(t *testing.T) {
 			}
 		}
 		shop := value.NewShop(cycle.Settings{})
-		shop.Returns = value.FitReturns(days, 7*52, shop.Horizons)
+		shop.Returns, shop.Edition = value.FitReturns(days, 7*52, shop.Horizons), n.shop.Edition
 		n.host.SetShop(shop)
 		require.NoError(t, n.host.WaitIdle(t.Context(), true))
 		all, members := n.committed()

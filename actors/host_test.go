@@ -49,11 +49,19 @@ type testNode struct {
 	audiences *audiences.Set
 	catalogue *catalogue.Catalogue
 	resync    resync.Config
+	shop      *value.Shop
+}
+
+// typicalShop returns an edition of a shop with the default horizons and the typical weights.
+func typicalShop(edition uint64) *value.Shop {
+	shop := value.NewShop(cycle.Settings{})
+	shop.Returns, shop.Edition = value.FitReturns(nil, 0, shop.Horizons), edition
+	return shop
 }
 
 func newTestNode(t *testing.T, scorer Scorer) *testNode {
 	return &testNode{
-		t: t, log: newMemLog(), store: newMemStore(), scorer: scorer,
+		t: t, log: newMemLog(), store: newMemStore(), scorer: scorer, shop: typicalShop(1),
 		cfg: Config{
 			Node: "n1", Shards: 4, Location: newYork, Currency: "USD",
 			Clock: footfallv1.ClockMode_CLOCK_MODE_DRIVEN, Now: time.Now, CheckpointInterval: time.Second,
@@ -73,9 +81,7 @@ func (n *testNode) start() {
 	require.NoError(n.t, err)
 	n.host.SetCatalogue(n.catalogue)
 	n.host.SetResync(n.resync)
-	shop := value.NewShop(cycle.Settings{})
-	shop.Returns = value.FitReturns(nil, 0, shop.Horizons)
-	n.host.SetShop(shop)
+	n.host.SetShop(n.shop)
 	if n.audiences != nil {
 		n.host.SetAudiences(n.audiences)
 	}

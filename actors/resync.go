@@ -146,7 +146,7 @@ func (d *decisions) advanceResync(now time.Time) {
 	}
 	if r.Phase == resync.Scoring {
 		since := func(ms int64) time.Duration { return now.Sub(time.UnixMilli(ms)).Abs() }
-		if d.scored != nil && !s.pipeline.bulkIdle() && since(max(d.scoringSince, s.host.scoredAt.Load())) < d.scorerTimeout() {
+		if d.readsScores() && !s.pipeline.bulkIdle() && since(max(d.scoringSince, s.host.scoredAt.Load())) < d.scorerTimeout() {
 			return
 		}
 		if d.awaitsFit() && since(d.scoringSince) < maxFitWait {
@@ -160,13 +160,22 @@ func (d *decisions) advanceResync(now time.Time) {
 	}
 }
 
-// awaitsFit reports whether members would leave for lack of return_probability, as after a rebuild.
+// awaitsFit reports whether members would leave because nothing has been fitted to the shop yet.
 func (d *decisions) awaitsFit() bool {
-	if d.set.Shop().OrDefault().Returns != nil {
-		return false
-	}
+	return d.set.Shop().OrDefault().Edition == 0 && d.hasMembers(d.set, (*audiences.Audience).ReadsShop)
+}
+
+// readsScores reports whether scores may decide memberships. Before the first ones arrive, nobody
+// knows whether a model gives return_probability.
+func (d *decisions) readsScores() bool {
+	return d.scored != nil || d.shard.pipeline.enabled() &&
+		d.hasMembers(d.set, func(a *audiences.Audience) bool { return a.Basis == audiences.BasisForecast })
+}
+
+// hasMembers reports whether an audience of a set has members and meets a condition.
+func (d *decisions) hasMembers(set *audiences.Set, meets func(*audiences.Audience) bool) bool {
 	for key, members := range d.audiences {
-		if a := d.set.Of(key); a != nil && a.Basis == audiences.BasisForecast && members.customers.Load() > 0 {
+		if a := set.Of(key); a != nil && members.customers.Load() > 0 && meets(a) {
 			return true
 		}
 	}
@@ -176,10 +185,8 @@ func (d *decisions) awaitsFit() bool {
 // scorerTimeout returns how long a resynchronisation waits if no scores arrive. Models may start
 // later than the shards.
 func (d *decisions) scorerTimeout() time.Duration {
-	for key, a := range d.audiences {
-		if a.customers.Load() > 0 && d.scored.Of(key) != nil {
-			return maxScorerOutage
-		}
+	if d.scored != nil && d.hasMembers(d.scored, func(*audiences.Audience) bool { return true }) {
+		return maxScorerOutage
 	}
 	return maxBacklogWait
 }

@@ -436,10 +436,15 @@ func (n *Node) Run(ctx context.Context) error {
 // shardsStarted once it will start no more shards.
 func (n *Node) start(ctx context.Context, shardsStarted chan<- struct{}) error {
 	began := n.now()
-	models := make(chan error, 1)
-	go func() { models <- n.loadModels(ctx) }()
+	listed, models := make(chan struct{}), make(chan error, 1)
+	go func() {
+		n.listModels(ctx)
+		close(listed)
+		models <- n.loadModels(ctx)
+	}()
 	n.readCatalogue(ctx)
 	n.readAudiences(ctx) // first, or the shards would re-evaluate all customers
+	<-listed
 	err := n.startShards(ctx)
 	close(shardsStarted)
 	loaded := <-models

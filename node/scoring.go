@@ -55,6 +55,16 @@ func (n *Node) openScoring(runner inference.Runner, reg prometheus.Registerer) (
 	return err
 }
 
+// listModels reads the contracts of the models before the shards start. Without them, rules would
+// not know the segments and periods of stored scores, and a restart would move members.
+func (n *Node) listModels(ctx context.Context) {
+	if n.scoring != nil {
+		ctx, cancel := context.WithTimeout(ctx, firstSyncTimeout)
+		defer cancel()
+		n.scoring.ReadContracts(ctx)
+	}
+}
+
 // loadModels loads the models and announces the devices to the other members.
 func (n *Node) loadModels(ctx context.Context) error {
 	if n.scoring == nil {

@@ -1,6 +1,7 @@
 package audiences
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,6 +19,12 @@ func (s *Set) WithShop(shop *value.Shop) *Set {
 	out := s.withDigests(func(rule *expression.Expression) uint64 { return rule.ShopDigest(shop) })
 	out.shop = shop
 	return out
+}
+
+// ReadsShop reports whether the rule, or one that it names, depends on the shop's numbers or fitted
+// models.
+func (a *Audience) ReadsShop() bool {
+	return slices.ContainsFunc(a.expressions(), (*expression.Expression).ReadsShop) || slices.ContainsFunc(a.parents, (*Audience).ReadsShop)
 }
 
 // Shop returns the shop for the facts that [Set.Decide] gets; nil without [Set.WithShop].

@@ -92,7 +92,7 @@ type Shop struct {
 	// Buyers counts the customers of the sample, RepeatBuyers the ones with two shopping days.
 	Buyers       int `json:"buyers"`
 	RepeatBuyers int `json:"repeat_buyers"`
-	// HistoryDays is the length of the order history, and LastDay the day of its newest order.
+	// HistoryDays is the length of the order history, and LastDay its end: see [EndOfHistory].
 	HistoryDays int   `json:"history_days"`
 	LastDay     int32 `json:"last_day"`
 }

@@ -3,6 +3,7 @@ package cycle_test
 import (
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -80,6 +81,18 @@ func TestHorizonsFollowTheGaps(t *testing.T) {
 func TestDaysWithoutOrdersChangeNothing(t *testing.T) {
 	customers := habit{10, false, .5, 30}.customers()
 	require.Equal(t, choose(customers, 2000, cycle.Shop{}), choose(customers, 20_000, cycle.Shop{}))
+}
+
+// Test orders long after an old export, by a known and by a new customer, do not lengthen its history.
+func TestStrayOrdersChangeNothing(t *testing.T) {
+	customers := habit{90, false, .5, 90}.customers()
+	for i, days := range customers {
+		customers[i] = slices.DeleteFunc(days, func(day int32) bool { return day > 270 })
+	}
+	before := choose(customers, 10_000, cycle.Shop{})
+	customers[0] = append(customers[0], 10_000)
+	after := choose(append(customers, []int32{10_000}), 10_000, before)
+	require.Equal(t, []any{before.Horizons, before.HistoryDays}, []any{after.Horizons, after.HistoryDays})
 }
 
 // Gaps near the limit between two steps keep the step that was chosen, and clearly longer ones do not.

@@ -31,7 +31,7 @@ const (
 )
 
 // Sample collects the customers from which a [Shop] is derived. The zero value is empty. It takes
-// 16 bytes per customer.
+// 20 bytes per customer.
 type Sample struct {
 	// gaps has the weights of the gaps between shopping days, by length. The gaps of one customer
 	// weigh 1 together, so that a few frequent buyers do not decide for all.
@@ -39,7 +39,9 @@ type Sample struct {
 	// first counts the buyers by their first shopping day, and once the ones without a second.
 	first, once                   map[int32]int
 	buyers, repeatBuyers, repeats int
-	last                          int32
+	// lastDays has each buyer's last shopping day. last is the end of the history, once Choose has run.
+	lastDays []int32
+	last     int32
 	// orderValues and spends have the average order and the spend of each buyer who has paid.
 	orderValues, spends []float64
 
@@ -63,10 +65,10 @@ func (s *Sample) AddDays(days []int32, today int32) {
 		return
 	}
 	if s.buyers++; s.buyers == 1 {
-		s.first, s.once, s.last = map[int32]int{}, map[int32]int{}, days[n-1]
+		s.first, s.once = map[int32]int{}, map[int32]int{}
 	}
 	s.first[days[0]]++
-	s.last = max(s.last, days[n-1])
+	s.lastDays = append(s.lastDays, days[n-1])
 	if n == 1 {
 		s.once[days[0]]++
 		return
@@ -78,9 +80,10 @@ func (s *Sample) AddDays(days []int32, today int32) {
 }
 
 // Choose returns the periods and amounts that suit the sample. It keeps the values of previous,
-// which may be zero, while they nearly suit it. The history ends with the newest order, so the
+// which may be zero, while they nearly suit it. The history ends with [EndOfHistory], so the
 // result does not change while no orders arrive.
 func (s *Sample) Choose(previous Shop, settings Settings) Shop {
+	s.last = EndOfHistory(s.lastDays)
 	out := Shop{
 		Basis: NoOrders, Derived: Default, Buyers: s.buyers, RepeatBuyers: s.repeatBuyers, LastDay: s.last,
 		OrderValue: chooseAmount(quantile(s.orderValues, .5), previous.OrderValue),
@@ -98,6 +101,28 @@ func (s *Sample) Choose(previous Shop, settings Settings) Shop {
 	}
 	return out
 }
+
+// EndOfHistory sorts the customers' last shopping days, and returns the day on which the shop's
+// history ends; 0 without customers. The days after an old export must not count as days on which
+// everybody stayed away, even if a few test orders follow.
+func EndOfHistory(lastDays []int32) int32 {
+	const strayShare = .005
+	if len(lastDays) == 0 {
+		return 0
+	}
+	slices.Sort(lastDays)
+	// Stray orders are few, and much later than the others.
+	end := len(lastDays) - 1
+	for i := end; i > 0 && float64(len(lastDays)-i) <= strayShare*float64(len(lastDays)); i-- {
+		if lastDays[i]-lastDays[i-1] > week {
+			end = i - 1
+		}
+	}
+	return lastDays[end]
+}
+
+// waited returns the days from a day to the end of the history, as an index of the gaps.
+func (s *Sample) waited(day int32) int32 { return min(max(0, s.last-day), maxGap+1) }
 
 // chooseHorizons sets the derived horizons, their basis and the gaps behind them.
 func (s *Sample) chooseHorizons(out *Shop, previous Horizons) {
@@ -136,7 +161,7 @@ func (s *Sample) estimateGaps() (median, long float64) {
 	observed := min(max(2, s.ageReachedBy(.2)), maxGap)
 	var open [maxGap + 2]float64
 	for day, n := range s.once {
-		open[min(s.last-day, maxGap+1)] += float64(n)
+		open[s.waited(day)] += float64(n)
 	}
 	back := make([]float64, observed+1) // the share of customers who are back, by days
 	waiting := float64(s.buyers) - open[0]
@@ -173,7 +198,7 @@ const maxHalves = 4
 func (s *Sample) medianWait() float64 {
 	weights := s.gaps
 	for day, n := range s.once {
-		weights[min(s.last-day, maxGap+1)] += float64(n)
+		weights[s.waited(day)] += float64(n)
 	}
 	days, sum := 0, weights[0]
 	for ; days <= maxGap && 2*sum < float64(s.buyers); sum += weights[days] {

@@ -47,26 +47,16 @@ func until(customers [][]int32, today int32) (out [][]int32) {
 	return out
 }
 
-// LastBusyDay returns the day on which a shop's history ends, at most today. The days after an old
-// export must not count as days on which everybody stayed away, even if a few test orders follow.
+// LastBusyDay returns the [cycle.EndOfHistory] of some customers, at most today.
 func LastBusyDay(customers [][]int32, today int32) int32 {
-	const strayShare = .005
+	if len(customers) == 0 {
+		return today
+	}
 	last := make([]int32, 0, len(customers))
 	for _, days := range customers {
 		last = append(last, days[len(days)-1])
 	}
-	if len(last) == 0 {
-		return today
-	}
-	slices.Sort(last)
-	// Stray orders are few, and much later than the others.
-	end := len(last) - 1
-	for i := end; i > 0 && float64(len(last)-i) <= strayShare*float64(len(last)); i-- {
-		if last[i]-last[i-1] > daysPerWeek {
-			end = i - 1
-		}
-	}
-	return min(today, last[end])
+	return min(today, cycle.EndOfHistory(last))
 }
 
 // observedGap is the time after a shopping day, in horizons. The gap was longer than from. It ended

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -261,4 +262,18 @@ func TestNewPeriodReplacesChampion(t *testing.T) {
 	require.Equal(t, "3", m.sync(t))
 	require.NoError(t, m.Change(t.Context(), rollout.Change{Action: "rollback", Model: model}))
 	require.Equal(t, "1", m.sync(t), "an operator's rollback holds")
+}
+
+// Shards start while the devices are still being opened, and must know what stored scores predict.
+func TestContractsAreKnownBeforeLoad(t *testing.T) {
+	dir := t.TempDir()
+	addVersion(t, dir, "1")
+	s, err := New(Config{
+		Models: "file:" + dir, Runner: struct{ inference.Runner }{}, States: new(rollout.Memory), MaxRows: 1,
+		Registry: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	s.ReadContracts(t.Context())
+	require.Equal(t, "purchase_7d", s.Predicts(model, "1"))
+	require.NoError(t, s.Close())
 }

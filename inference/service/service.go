@@ -185,6 +185,14 @@ func (s *Service) prepareDevices(queueRows int) (err error) {
 	return nil
 }
 
+// ReadContracts reads which versions exist, so that stored scores have their meaning while Load
+// still opens the devices. Load reports what fails.
+func (s *Service) ReadContracts(ctx context.Context) {
+	if s.hasDevices() { // else New has done it
+		_, _, _ = s.controller.Plan(ctx)
+	}
+}
+
 // Load loads the models and returns the names of the devices. From then on the service accepts
 // rows.
 func (s *Service) Load(ctx context.Context) (devices []string, err error) {
