@@ -71,14 +71,19 @@ func (p *past) add(days int32) {
 	p.days, p.slow, p.fast, p.firstWeight = p.days+1, 1+p.slow*decay, 1+p.fast*squared*squared, p.firstWeight*decay
 }
 
+// covered returns the horizons that the slow count covers, plus half a horizon.
+func (p *past) covered() float64 { return (1-p.firstWeight)*slowHalfLife/math.Ln2 + .5 }
+
 // covariates are the inputs of the regressions.
 type covariates [7]float64
 
 // covariates returns a constant, the recent count of shopping days, the time that it covers, the
 // lifetime count in two forms, the very recent count, and the squared logarithm of the recent rate.
 func (p *past) covariates() covariates {
-	count, covered := math.Log1p(p.slow), math.Log((1-p.firstWeight)*slowHalfLife/math.Ln2+.5)
-	return covariates{1, count, covered, math.Log(p.days), 1 / p.days, math.Log1p(p.fast), (count - covered) * (count - covered) / 2}
+	const maxSquare = 9 // beyond 20 shopping days in a horizon, too few customers determine the curve
+	count, covered := math.Log1p(p.slow), math.Log(p.covered())
+	rate := count - covered
+	return covariates{1, count, covered, math.Log(p.days), 1 / p.days, math.Log1p(p.fast), min(rate*rate, maxSquare) / 2}
 }
 
 // gapFields has a number for each field of [gap]: for the log-odds of lapse, and for the logarithms
@@ -121,13 +126,16 @@ type gap struct {
 	scale, shape, revival float64
 }
 
+// maxExponent bounds the results of the regressions.
+const maxExponent = 30
+
 func (w *weights) gapAfter(c covariates) gap {
 	var out gapFields
 	for k, weight := range w {
 		out[terms[k].field] += weight * c[terms[k].covariate]
 	}
 	for i := range out {
-		out[i] = math.Exp(min(max(out[i], -maxLog), maxLog))
+		out[i] = math.Exp(min(max(out[i], -maxExponent), maxExponent))
 	}
 	return gap{out[lapse] / (1 + out[lapse]), out[scale], out[shape], out[revival]}
 }

@@ -13,9 +13,6 @@ import (
 const (
 	// shrinkage pulls the weights towards the typical ones, like a normal prior with this precision.
 	shrinkage = 8
-	// stepsPerHorizon is the resolution of gaps in a fit. A finer one would spend the weights on
-	// weekdays and on orders that follow each other at once.
-	stepsPerHorizon = 4
 	// minChance limits the influence of a single gap.
 	minChance = 1e-12
 	// maxGaps bounds the gaps of a fit, and so its time: about a second.
@@ -92,12 +89,20 @@ func observeGaps(customers [][]int32, end int32, horizon int) (out []observedGap
 		credit--
 		o := observedGap{covariates: p.covariates(), weight: max(weight, minWeight), from: float64(end-rest[0]) / p.horizon}
 		if len(rest) > 1 && rest[1] <= end {
-			step := math.Ceil(float64(rest[1]-rest[0]) * stepsPerHorizon / p.horizon)
-			o.from, o.to = (step-1)/stepsPerHorizon, min(step/stepsPerHorizon, o.from)
+			step := p.resolution()
+			steps := math.Ceil(float64(rest[1]-rest[0]) / step)
+			o.from, o.to = (steps-1)*step/p.horizon, min(steps*step/p.horizon, o.from)
 		}
 		out = append(out, o)
 	})
 	return out
+}
+
+// resolution returns the days to which a fit rounds the next gap: a quarter of the horizon, or down
+// to a week for a frequent buyer, whose gaps would else all look alike. A finer one would spend the
+// weights on weekdays and on orders that follow each other at once.
+func (p *past) resolution() float64 {
+	return min(p.horizon/4, max(daysPerWeek, 2*p.horizon*p.covered()/(1+p.slow)))
 }
 
 // logLikelihood returns the logarithm of the chance of an observation, and its derivatives as
@@ -166,7 +171,7 @@ func (l *gapsLoss) evaluate(x []float64) *gapsLoss {
 // each customer a small chance to, which then decides the forecast after a long gap. So a model
 // without lapses competes, and wins if it is clearly more likely.
 func fitWeights(gaps []observedGap) weights {
-	const never, clearly = -2 * maxLog, 3
+	const never, clearly = -maxExponent, 3
 	var prior weights
 	for k := range terms {
 		prior[k] = terms[k].typical
