@@ -26,29 +26,30 @@ type Returns struct {
 	Assumed bool `json:"assumed"`
 }
 
-// Probability returns the chance that a customer orders in the horizon after a day. The customer
-// must have a shopping day.
-func (m *Returns) Probability(v *behavior.View, today int32) float64 {
+// Probability returns the chance that a customer orders in the horizon after a day that has ended.
+// The customer must have a shopping day.
+func (m *Returns) Probability(v *behavior.View, day int32) float64 {
 	p := newPast(m.Long)
 	v.Gaps(p.add)
-	return m.Weights.gapAfter(p.covariates()).endsWithin(m.horizons(today - v.Lifetime().LastShoppingDay))
+	return m.probabilityAfter(&p, day-v.Lifetime().LastShoppingDay)
 }
 
 // ProbabilityOf is [Returns.Probability] for some shopping days, oldest first.
-func (m *Returns) ProbabilityOf(days []int32, today int32) float64 {
-	return m.gapAfter(days).endsWithin(m.horizons(today - days[len(days)-1]))
-}
-
-func (m *Returns) gapAfter(days []int32) gap {
+func (m *Returns) ProbabilityOf(days []int32, day int32) float64 {
 	p := newPast(m.Long)
 	for i := 1; i < len(days); i++ {
 		p.add(days[i] - days[i-1])
 	}
-	return m.Weights.gapAfter(p.covariates())
+	return m.probabilityAfter(&p, day-days[len(days)-1])
 }
 
-// horizons converts days to the model's unit of time. Negative days count as 0.
-func (m *Returns) horizons(days int32) float64 { return float64(max(0, days)) / float64(m.Long) }
+func (m *Returns) probabilityAfter(p *past, daysAway int32) float64 {
+	g, away := m.Weights.gapAfter(p.covariates()), float64(max(0, daysAway))/p.horizon
+	if float64(daysAway) <= p.resolution() { // the fit cannot tell such a gap from the shortest ones
+		away = min(away, g.scale)
+	}
+	return g.endsWithin(away)
+}
 
 // past sums up a customer's shopping days, as of the last one.
 type past struct {

@@ -40,7 +40,7 @@ func TestAudienceSizes(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, s.get(t, "/v1/audiences").code, "the node has not read them yet")
 
 	d.list = []*footfallv1.Audience{{Name: "first", Where: "purchases == 1", Source: registry.Shipped, Precision: "minute"}}
-	want := `{"name":"first","title":"","description":"","where":"purchases == 1","stay":"","reentry":"","source":"shipped","generation":0,
+	want := `{"name":"first","title":"","description":"","where":"purchases == 1","stay":"","reentry":"","order":"","source":"shipped","generation":0,
 		"customers":7,"precision":"minute","evaluating":[2],"missing":[1],"error":"","basis":"","warnings":[]}`
 	require.JSONEq(t, `{"audiences":[`+want+`],"missing":[1]}`, s.get(t, "/v1/audiences").body)
 	require.JSONEq(t, want, s.get(t, "/v1/audiences/first").body)

@@ -187,7 +187,7 @@ func TestReturn(t *testing.T) {
 		s.AddScore(c.model, .75, day(c.scored), expression.Meaning{ChurnDays: expression.ChurnDays(c.model, c.label)})
 		want := .25
 		if c.want != expression.SourceModel {
-			want = shop.Returns.ProbabilityOf(days, cal.Day(s.At))
+			want = shop.Returns.ProbabilityOf(days, cal.Day(s.At)-1)
 		}
 		assert.Equal(t, c.want, s.Return().Source, name)
 		for variable, want := range map[string]float64{"return_probability": want, "money_at_stake": (1 - want) * 45} {

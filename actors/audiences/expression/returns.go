@@ -59,8 +59,8 @@ func (s *Source) Return() Return {
 		}
 	}
 	if r.Source == SourceFit {
-		v := s.Record.View()
-		if r.Probability = fitted.Probability(&v, s.Calendar.Day(s.At)); fitted.Assumed {
+		v, lastEnded := s.Record.View(), s.Calendar.Day(s.At+1)-1 // the customer may still come today
+		if r.Probability = fitted.Probability(&v, lastEnded); fitted.Assumed {
 			r.Source = SourceAssumption
 		}
 	}

@@ -40,7 +40,7 @@ func TestConsole(t *testing.T) {
 	t.Logf("%d bytes, first paint after %.0f ms", size, eval[float64](t, b, `performance.getEntriesByName('first-contentful-paint')[0].startTime`))
 
 	// A customer who was about to leave buys again, and leaves the audience at once.
-	b.do(t, chromedp.WaitVisible(`//a[.="See who, and why"]`))
+	b.do(t, chromedp.WaitVisible(`//ol[@class="people"]/li/b[contains(., "at stake")]`))
 	publish(t, url, []event{purchase("back", regular, time.Now())})
 	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")]`, regular)))
 	b.do(t, chromedp.Reload()) // the feed begins with the latest changes

@@ -132,7 +132,7 @@ func history(now time.Time) (events []event) {
 		gap := 3 + random.Float64()*7
 		quiet := .01
 		if i%6 == 0 {
-			quiet = 21 + random.Float64()*14
+			quiet = 21 + random.Float64()*6
 		}
 		add := func(kind string, ago float64, content any) {
 			at := now.Add(-time.Duration(ago * 24 * float64(time.Hour)))
