@@ -111,6 +111,35 @@ func skipped(h *History) []string {
 	return all
 }
 
+// A refund row that names a product reduces only that product, in each way that it finds its order.
+func TestReturnedProducts(t *testing.T) {
+	path := write(t, `order_id,customer_id,order_date,sku,quantity,unit_price,credits
+1,same number,2024-03-01 10:00:00,hat,2,10.00,
+1,same number,2024-03-01 10:00:00,scarf,1,30.00,
+1,same number,2024-03-11 10:00:00,hat,-2,10.00,
+2,credit note,2024-03-01 10:00:00,hat,2,10.00,
+2,credit note,2024-03-01 10:00:00,scarf,1,30.00,
+3,credit note,2024-03-11 10:00:00,hat,-2,10.00,
+4,names order,2024-03-01 10:00:00,hat,2,10.00,
+4,names order,2024-03-01 10:00:00,scarf,1,30.00,
+5,names order,2024-03-11 10:00:00,hat,-2,10.00,4
+`)
+	table, sample := open(t, path)
+	m := Propose(table, sample)
+	m.Columns.RefundOf = []string{"credits"}
+	s := shop{}
+	s.add(t, convertWith(t, table, m, "USD"))
+	require.Len(t, s, 3)
+	for id, record := range s {
+		orders := behavior.History{Record: record}.Orders(nil)
+		require.Len(t, orders, 1, id)
+		lines := orders[0].Lines(nil)
+		require.Equal(t, "20.00", messages.FormatMoney(lines[0].Repaid), id)
+		require.Zero(t, lines[0].Units(), id)
+		require.Zero(t, lines[1].Repaid, id)
+	}
+}
+
 func TestShopify(t *testing.T) {
 	m, h := convert(t, "EUR", "testdata/shopify.csv")
 	require.Equal(t, "shopify", m.Name)

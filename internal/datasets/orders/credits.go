@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"footfall/messages"
+	"footfall/messages/footfallv1"
 )
 
 // namedOrder returns the order that the lines of a credit note name, unless they name several.
@@ -39,9 +40,14 @@ func (c *converter) noteOrder(o *order, why reason) error {
 }
 
 // deferCredit keeps a refund that names its order until all orders are known. It is encoded as a
-// line with an amount, whose product is its number and whose state lists its rows.
+// line with an amount, whose product is its number, whose department has the returned products and
+// whose state lists its rows.
 func (c *converter) deferCredit(o *order, lines []line) error {
-	l := line{at: o.refundAt, amount: o.repaid, customer: []byte(o.customer), product: []byte(o.number), store: o.store}
+	returned, err := (&footfallv1.Refund{Lines: c.returnedProducts(o, lines)}).MarshalVT()
+	if err != nil {
+		return err
+	}
+	l := line{at: o.refundAt, amount: o.repaid, customer: []byte(o.customer), product: []byte(o.number), department: returned, store: o.store}
 	for i := range lines {
 		l.state = binary.AppendUvarint(binary.AppendUvarint(l.state, uint64(lines[i].file)), uint64(lines[i].row))
 	}
@@ -71,7 +77,11 @@ func (c *converter) convertDeferred(number []byte, encoded [][]byte) error {
 		} else if o.customer == "" && c.mapping.Guests {
 			o.customer = messages.NormalizeID(messages.GuestPrefix + string(number))
 		}
-		if err := c.convertCredit(&o, lines, why); err != nil {
+		var returned footfallv1.Refund
+		if err := returned.UnmarshalVT(l.department); err != nil {
+			return err
+		}
+		if err := c.convertCredit(&o, lines, returned.GetLines(), why); err != nil {
 			return err
 		}
 	}
@@ -80,11 +90,11 @@ func (c *converter) convertDeferred(number []byte, encoded [][]byte) error {
 
 // convertCredit adds a refund with a number of its own, unless there is a reason to skip it. If it
 // names no order, the customer's record finds one.
-func (c *converter) convertCredit(o *order, lines []line, why reason) error {
+func (c *converter) convertCredit(o *order, lines []line, returned []*footfallv1.Line, why reason) error {
 	if o.customer == "" {
 		why = cmp.Or(why, c.noCustomer)
 	}
-	ev := newRefund(o, string(o.refundOf))
+	ev := newRefund(o, string(o.refundOf), returned)
 	if why == 0 {
 		why = c.validate("order", ev)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/internal/cents"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -72,7 +73,7 @@ func (c *converter) convertSale(o *order, lines []line, n int) error {
 	why := c.validate("order", ev)
 	var refund *footfallv1.Event
 	if o.repaid > 0 && why == 0 {
-		refund = newRefund(o, o.number)
+		refund = newRefund(o, o.number, c.returnedProducts(o, lines[n:]))
 		why = c.validate("order", refund)
 	}
 	if why != 0 {
@@ -116,10 +117,38 @@ func optionalMoney(v int64) string {
 	return messages.FormatMoney(v)
 }
 
-func newRefund(o *order, of string) *footfallv1.Event {
+func newRefund(o *order, of string, returned []*footfallv1.Line) *footfallv1.Event {
 	ev := newEvent(o.number, o.customer, o.refundAt)
-	ev.Kind = &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: of, Amount: messages.FormatMoney(o.repaid)}}
+	ev.Kind = &footfallv1.Event_Refund{Refund: &footfallv1.Refund{BasketId: of, Amount: messages.FormatMoney(o.repaid), Lines: returned}}
 	return ev
+}
+
+// returnedProducts returns the products that the rows of a computed refund name. Rows with the other
+// sign than their sum, such as fees or the new product of an exchange, are no returns.
+func (c *converter) returnedProducts(o *order, rows []line) (returned []*footfallv1.Line) {
+	var sum, total int64
+	for i := range rows {
+		sum += rows[i].amount
+	}
+	var amounts []int64
+	rate := cmp.Or(c.currencies.find(o.currency).rate, 1)
+	for i := range rows {
+		if l := &rows[i]; text(l.product) != "" && l.amount != 0 && l.amount < 0 == (sum < 0) && len(returned) < messages.MaxRefundLines {
+			item, amount := &footfallv1.Line{ProductId: text(l.product)}, magnitude(l.amount)
+			item.Quantity, item.QuantityThousandths = splitQuantity(magnitude(l.quantity))
+			if rate != 1 {
+				amount = scale(amount, rate, cents.Cent)
+			}
+			returned, amounts, total = append(returned, item), append(amounts, amount), total+amount
+		}
+	}
+	if total > o.repaid { // a discount or a fee was kept
+		amounts = cents.Spread(o.repaid, amounts)
+	}
+	for i, item := range returned {
+		item.Amount = messages.FormatMoney(amounts[i])
+	}
+	return returned
 }
 
 func (c *converter) addRefund(o *order, ev *footfallv1.Event, sortedAt int64, rank byte) error {

@@ -169,7 +169,7 @@ func (c *converter) convertOrder(id orderID, customer []byte, lines []line) erro
 		if o.customer = string(customer); o.refundOf != nil && !id.unnumbered { // no guest is known by a refund's number
 			return c.deferCredit(&o, lines)
 		}
-		return c.convertCredit(&o, lines, 0)
+		return c.convertCredit(&o, lines, c.returnedProducts(&o, lines), 0)
 	}
 	c.findings.noteSale(&o, sales)
 	return c.convertSale(&o, lines, len(sales))
