@@ -41,10 +41,11 @@ func TestConsole(t *testing.T) {
 
 	// A customer who was about to leave buys again, and leaves the audience at once.
 	b.do(t, chromedp.WaitVisible(`//ol[@class="people"]/li/b[contains(., "at stake")]`))
-	publish(t, url, []event{purchase("back", regular, time.Now())})
-	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")]`, regular)))
+	leaver := b.text(t, "ol.people a")
+	publish(t, url, []event{purchase("back", leaver, time.Now())})
+	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")]`, leaver)))
 	b.do(t, chromedp.Reload()) // the feed begins with the latest changes
-	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")][contains(., "On leaving: ")]`, regular)))
+	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")][contains(., "On leaving: ")]`, leaver)))
 	b.screenshot(t, "today")
 
 	// From the start page, "who is about to leave, and why" takes two clicks.

@@ -95,9 +95,6 @@ func post(t *testing.T, url string, content any) string {
 
 type event map[string]any
 
-// regular is a customer of history who has not bought for weeks.
-const regular = "1001"
-
 func purchase(id, customer string, at time.Time, lines ...*footfallv1.Line) event {
 	if lines == nil {
 		lines = []*footfallv1.Line{{ProductId: "p-5", Department: "Wine", Quantity: 1, Amount: "12.80"}}
@@ -132,7 +129,7 @@ func history(now time.Time) (events []event) {
 		gap := 3 + random.Float64()*7
 		quiet := .01
 		if i%6 == 0 {
-			quiet = 21 + random.Float64()*6
+			quiet = 21 + random.Float64()*14
 		}
 		add := func(kind string, ago float64, content any) {
 			at := now.Add(-time.Duration(ago * 24 * float64(time.Hour)))
