@@ -86,7 +86,7 @@ func (w *writer) measures(format, brief func(float64) string, windows ...window)
 func (w *writer) recency() string {
 	r := w.customer.GetRhythm()
 	if r == nil {
-		return "the customer has never ordered"
+		return "the customer has no order, or only refunded ones"
 	}
 	typical := w.typical("log_away", func(v float64) string { return span(math.Expm1(v)) })
 	if typical == "" {
