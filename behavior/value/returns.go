@@ -89,7 +89,7 @@ func (p *past) covariates() covariates {
 
 // gapFields has a number for each field of [gap]: for the log-odds of lapse, and for the logarithms
 // of the others.
-type gapFields [4]float64
+type gapFields [5]float64
 
 // The indexes of [gapFields].
 const (
@@ -97,13 +97,14 @@ const (
 	scale
 	shape
 	revival
+	regularity
 )
 
 // terms are the terms of the regressions, with their weights in a shop without data: customers go on
 // at their recent rate, and each shopping day makes a lapse less likely.
 //
 // Only scale has the squared rate, which would distort the others for very frequent buyers. revival
-// is the same for all customers, because few shops have the data for more.
+// and regularity are the same for all customers, because few shops have the data for more.
 var terms = [...]struct {
 	field, covariate int
 	typical          float64
@@ -112,19 +113,22 @@ var terms = [...]struct {
 	{scale, 0, 0}, {scale, 1, -1}, {scale, 2, 1}, {scale, 3, 0}, {scale, 4, 0}, {scale, 5, 0}, {scale, 6, 0},
 	{shape, 0, .5}, {shape, 1, 0}, {shape, 2, 0}, {shape, 3, .3}, {shape, 4, 0}, {shape, 5, 0},
 	{revival, 0, -1},
+	{regularity, 0, -2},
 }
 
 // weights has a weight for each of [terms].
 type weights [len(terms)]float64
 
 // gap is the distribution of the time from a shopping day to the next, in horizons. It is a mixture
-// of two Lomax distributions, for active customers and for lapsed ones.
+// of a Burr distribution for active customers and a Lomax distribution for lapsed ones.
 type gap struct {
 	// lapse is the chance that the customer has lapsed.
 	lapse float64
 	// Active customers buy at a rate with the mean 1/scale, which is the more certain the higher
 	// shape is. Lapsed customers buy at the rate revival / (1 + time away).
 	scale, shape, revival float64
+	// regularity is 0 if active customers buy at random times, and high if they keep a rhythm.
+	regularity float64
 }
 
 // maxExponent bounds the results of the regressions.
@@ -138,16 +142,25 @@ func (w *weights) gapAfter(c covariates) gap {
 	for i := range out {
 		out[i] = math.Exp(min(max(out[i], -maxExponent), maxExponent))
 	}
-	return gap{out[lapse] / (1 + out[lapse]), out[scale], out[shape], out[revival]}
+	return gap{out[lapse] / (1 + out[lapse]), out[scale], out[shape], out[revival], out[regularity]}
 }
 
 // longer returns the chance that a gap is longer than a time, and its derivatives.
 func (g gap) longer(t float64) (chance float64, derivatives gapFields) {
-	lnActive, lnLapsed := -g.shape*math.Log1p(t/(g.scale*g.shape)), -g.revival*math.Log1p(t)
+	if t == 0 {
+		return 1, gapFields{}
+	}
+	power, lnTime := 1+g.regularity, math.Log(t/g.scale)
+	due := math.Exp(min(power*lnTime, maxExponent))
+	lnActive, lnLapsed := -g.shape*math.Log1p(due/g.shape), -g.revival*math.Log1p(t)
 	active, lapsed := (1-g.lapse)*math.Exp(lnActive), g.lapse*math.Exp(lnLapsed)
-	byScale := g.shape * t / (g.scale*g.shape + t)
+	byDue := g.shape * due / (g.shape + due)
 	return active + lapsed, gapFields{
-		lapsed*(1-g.lapse) - active*g.lapse, active * byScale, active * (byScale + lnActive), lapsed * lnLapsed,
+		lapse:      lapsed*(1-g.lapse) - active*g.lapse,
+		scale:      active * byDue * power,
+		shape:      active * (byDue + lnActive),
+		revival:    lapsed * lnLapsed,
+		regularity: -active * byDue * lnTime * g.regularity,
 	}
 }
 

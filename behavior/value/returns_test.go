@@ -39,6 +39,28 @@ func TestFitReturnsFindsTheTruth(t *testing.T) {
 	}
 }
 
+// In a shop whose customers keep a rhythm, two missed orders mean that a customer has left.
+func TestFitReturnsFindsRhythms(t *testing.T) {
+	for gap, h := range map[float64]cycle.Horizons{7: {Cycle: 7, Long: 14}, 30: {Cycle: 28, Long: 56}} {
+		rnd, today := rand.New(rand.NewPCG(1, 2)), int32(12*gap)
+		customers := make([][]int32, 240)
+		for i := range customers {
+			end := float64(today)
+			if i%6 == 0 {
+				end -= gap * (3 + 2*rnd.Float64())
+			}
+			own := gap * (.6 + .8*rnd.Float64())
+			for day := own * rnd.Float64(); day < end; day += own * (.6 + .8*rnd.Float64()) {
+				customers[i] = append(customers[i], int32(day))
+			}
+		}
+		m, days := value.FitReturns(customers, today, h), customers[1]
+		last := days[len(days)-1]
+		require.Greater(t, m.ProbabilityOf(days, last+int32(gap/2)), .85)
+		require.Less(t, m.ProbabilityOf(days, last+int32(3*gap)), .3)
+	}
+}
+
 // Neither later orders nor the silence after an old export, with a test order today, change a fit.
 func TestFitReturnsEndsWithTheHistory(t *testing.T) {
 	shop := steadyShop(.2)
