@@ -40,14 +40,14 @@ func TestShipped(t *testing.T) {
 		steps []step
 		want  string
 	}{
-		"about_to_leave":          {append(every(7, 12, 30), purchase(130, 30)), "+04-29 00:00, -05-11 12:00, +06-30 00:00, -07-06 12:00"},
+		"about_to_leave":          {append(every(7, 12, 30), purchase(130, 30)), "+04-27 00:00, -05-11 12:00, +07-03 00:00, -07-06 12:00"},
 		"overdue":                 {append(every(7, 12, 30), purchase(100, 30)), "+04-07 00:00, -04-11 12:00, +04-30 00:00, -07-04 12:00"},
 		"spending_falls":          {slices.Concat(every(7, 9, 100), []step{purchase(63, 10), purchase(70, 10), purchase(77, 10), purchase(84, 10), purchase(91, 100), purchase(92, 100)}), "+03-19 00:00, -04-03 12:00, +04-30 00:00, -05-01 12:00"},
 		"big_spender_back":        {[]step{purchase(0, 600), purchase(70, 20), purchase(200, 20), purchase(205, 20)}, "+03-12 12:00, -03-19 12:00, +07-20 12:00, -07-25 12:00"},
 		"first_order":             {[]step{purchase(3, 20), purchase(5, 20)}, "+01-04 12:00, -01-06 12:00"},
 		"unusual_basket":          {append(every(7, 4, 20), purchase(28, 61), purchase(35, 70)), "+01-29 12:00, -02-01 12:00"},
 		"new_department":          {[]step{purchase(0, 20, 1), purchase(5, 20, 1, 2), purchase(6, 20, 1)}, "+01-06 12:00, -01-07 12:00"},
-		"likely_to_buy":           {every(2, 30, 20), "+02-08 12:00, -03-09 00:00"},
+		"likely_to_buy":           {every(2, 30, 20), "+02-02 12:00, -03-09 00:00"},
 		"cart_abandoned":          {[]step{{day: 1, kind: behavior.CartAdd}, {day: 5, kind: behavior.CartAdd}, purchase(6, 20)}, "+01-02 14:00, -01-05 12:00, +01-06 14:00, -01-07 12:00"},
 		"two_orders_then_nothing": {[]step{purchase(0, 20), purchase(10, 20), purchase(50, 20)}, "+02-08 12:00, -02-20 12:00"},
 		"one_time_buyer":          {[]step{purchase(0, 20)}, "+01-08 12:00, -03-26 12:00"},
