@@ -36,7 +36,7 @@ type comparison struct {
 	// Compared.
 	counting bool
 
-	// customers counts the customers of the running comparison, lastCustomers those of the previous one.
+	// customers and lastCustomers count the customers of the running and of the previous comparison.
 	customers, lastCustomers uint64
 }
 

@@ -50,7 +50,7 @@ func TestWhoLeaves(t *testing.T) {
 	}
 }
 
-// TestNobodyLeaves imports a shop like that of the benchmarks, whose customers buy at constant rates.
+// TestNobodyLeaves imports a shop like the benchmarks', whose customers buy at constant rates.
 func TestNobodyLeaves(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	const customers, orders, length = 20_000, 120_000, 730
@@ -183,7 +183,7 @@ func shareLeft(some []outcome) (share float64) {
 	return share
 }
 
-// leadOver returns the share of the members who left, less that of as many regulars of lowest rank.
+// leadOver returns the share of the members who left, less the share of as many regulars of lowest rank.
 func leadOver(regulars []outcome, rank func(outcome) float64) float64 {
 	members := slices.DeleteFunc(slices.Clone(regulars), func(o outcome) bool { return !o.member })
 	ranked := slices.SortedFunc(slices.Values(regulars), func(a, b outcome) int { return cmp.Compare(rank(a), rank(b)) })

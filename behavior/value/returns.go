@@ -22,7 +22,7 @@ type Returns struct {
 	// Threshold is the chance below which a late regular customer is about to leave.
 	Threshold float64 `json:"threshold"`
 	// Assumed is set if fewer than [MinRepeatBuyers] have come back. The weights are then close to
-	// those of a typical shop.
+	// a typical shop's.
 	Assumed bool `json:"assumed"`
 }
 

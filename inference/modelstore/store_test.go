@@ -355,7 +355,7 @@ func TestArchive(t *testing.T) {
 	}
 	for want, archive := range map[string][]byte{
 		"its files have the digest":                     changed,
-		"unexpected EOF":                                sent[:len(sent)/2],
+		"unexpected EOF":                                sent[:bytes.Index(sent, []byte("of sent"))],
 		"model.yaml is missing":                         nil,
 		`"../x" is not a regular file of a version`:     archive("../x", tar.TypeReg, 0),
 		`"link" is not a regular file of a version`:     archive("link", tar.TypeSymlink, 0),

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
@@ -123,7 +124,8 @@ func withQueries(q *scriptedModels, more ...func(*Options)) func(*Options) {
 }
 
 func TestExplain(t *testing.T) {
-	s := serve(t, &scripted{answer: customer(t, "900")}, withQueries(&scriptedModels{}))
+	a := customer(t, "900")
+	s := serve(t, &scripted{answer: a}, withQueries(&scriptedModels{}))
 	r := s.get(t, "/v1/customers/900?explain=churn_risk")
 	require.Equal(t, http.StatusOK, r.code, r.body)
 	var got struct {
@@ -140,7 +142,9 @@ func TestExplain(t *testing.T) {
 	require.NotNil(t, e, r.body)
 	require.Equal(t, []string{"churn_risk", "2"}, []string{e.Model, e.Version})
 	require.Equal(t, .01, e.BaselineValue)
-	require.InDelta(t, got.Features["recency_days"]/100, e.Value, 1e-6)
+	require.Equal(t, "churn_risk", a.Scores[0].Model)
+	scoreAge := time.Duration(a.AsOf-a.Scores[0].Time) * time.Millisecond
+	require.InDelta(t, (got.Features["recency_days"]-scoreAge.Hours()/24)/100, e.Value, 1e-6, "the stored score is explained, at its time")
 	require.Len(t, e.Contributions, 10)
 	sum := 0.0
 	for name, v := range e.Contributions {

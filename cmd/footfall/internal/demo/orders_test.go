@@ -120,5 +120,5 @@ func TestWhoIsAboutToLeave(t *testing.T) {
 	require.NoError(t, d.presentOrders(t.Context()))
 	_, answer, _ := strings.Cut(out.String(), "Who is about to leave\n")
 	answer, _, _ = strings.Cut(answer, "\n\n")
-	require.Regexp(t, `^customer +USD in 12 weeks +in all +why\n─+\ncem +\d+\.00 +100\.00  usually buys every 7 days, last order 4[2-9] days ago; \d+% chance to come back within 4 weeks$`, answer)
+	require.Regexp(t, `^customer +USD at stake +in all +why\n─+\ncem +\d+\.\d\d +100\.00  usually buys every 7 days, last order 4[2-9] days ago; \d+% chance to come back within 4 weeks$`, answer)
 }

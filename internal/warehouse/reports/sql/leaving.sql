@@ -1,8 +1,8 @@
 /*
 title: Did they leave?
 description: >-
-  How did last period's flags turn out? The report takes the customers who were about to leave one horizon ago, and counts those who have
-  not bought since. Beside them are as many regular customers chosen by plain recency: those who had been away longest.
+  How did last period's flags turn out? The report takes the customers who were about to leave one horizon ago, and counts the ones who have
+  not bought since. Beside them are as many regular customers chosen by plain recency: the ones who had been away longest.
 position: 45
 columns:
   - {name: chosen, title: Chosen, type: text, main: true}
