@@ -149,7 +149,7 @@ func checkLeavers(t *testing.T, n *testNode, days map[string][]int32, cutOff int
 		}
 		slices.Sort(leads)
 		low, high := leads[len(leads)/40], leads[len(leads)-1-len(leads)/40]
-		figures += fmt.Sprintf(", %s %.3f (lead %+.3f to %+.3f)", name, shareLeft(members)-leadOver(regulars, rank), low, high)
+		t.Logf("by %s %.3f (lead %+.3f to %+.3f)", name, shareLeft(members)-leadOver(regulars, rank), low, high)
 		assert.GreaterOrEqual(t, high, 0., "worse than %s", name)
 	}
 	t.Logf("%s, calibration error %.3f, of members %.3f", figures, calibrationError(all), calibrationError(members))

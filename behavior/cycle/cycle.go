@@ -26,11 +26,13 @@ var Default = Horizons{Cycle: 7, Long: 28}
 // weekday does not matter.
 func (h Horizons) Short() int { return max(week, h.Cycle) }
 
+const week = 7
+
+// The bounds of the long horizon and of the cycle, in days.
 const (
-	week = 7
-	// MinHorizon and MaxHorizon bound the long horizon, and MaxCycle the cycle, in days.
-	MinHorizon, MaxHorizon = 14, 730
-	MaxCycle               = 365
+	MinHorizon = 14
+	MaxHorizon = 730
+	MaxCycle   = 365
 )
 
 // Settings override the derived horizons, in days; 0 derives a value. If both are set, Horizon must

@@ -109,9 +109,25 @@ var terms = [...]struct {
 	field, covariate int
 	typical          float64
 }{
-	{lapse, 0, -1}, {lapse, 1, 0}, {lapse, 2, 0}, {lapse, 3, -1}, {lapse, 4, 0}, {lapse, 5, 0},
-	{scale, 0, 0}, {scale, 1, -1}, {scale, 2, 1}, {scale, 3, 0}, {scale, 4, 0}, {scale, 5, 0}, {scale, 6, 0},
-	{shape, 0, .5}, {shape, 1, 0}, {shape, 2, 0}, {shape, 3, .3}, {shape, 4, 0}, {shape, 5, 0},
+	{lapse, 0, -1},
+	{lapse, 1, 0},
+	{lapse, 2, 0},
+	{lapse, 3, -1},
+	{lapse, 4, 0},
+	{lapse, 5, 0},
+	{scale, 0, 0},
+	{scale, 1, -1},
+	{scale, 2, 1},
+	{scale, 3, 0},
+	{scale, 4, 0},
+	{scale, 5, 0},
+	{scale, 6, 0},
+	{shape, 0, .5},
+	{shape, 1, 0},
+	{shape, 2, 0},
+	{shape, 3, .3},
+	{shape, 4, 0},
+	{shape, 5, 0},
 	{revival, 0, -1},
 	{regularity, 0, -2},
 }

@@ -6,6 +6,7 @@ import json
 import os
 import re
 import subprocess
+import time
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from pathlib import Path
@@ -97,6 +98,10 @@ def test_recommendations(shop: footfall.Client) -> None:
     products = shop.recommend("a/b ü", wait_for="3")
     assert products["product_id"][0] == "0012"
     assert products["reason"][0]
+    deadline = time.monotonic() + 60
+    while any("not computed yet" in note for note in shop.recommend("nobody").attrs["notes"]):
+        assert time.monotonic() < deadline, "the statistics of products are still missing"
+        time.sleep(0.2)
     assert "0012" not in set(shop.recommend("a/b ü", new=True)["product_id"])
     assert not shop.recommend("nobody").attrs["known"]
     assert shop.favourites("007").query("list == 'products'")[["id", "spend"]].to_numpy().tolist() == [
