@@ -130,7 +130,7 @@ func newLoadedVersion(c *Contract, session Session, d *Device) *loadedVersion {
 	return v
 }
 
-// scoresCustomers reports whether the version is one of those that every customer has a score of.
+// scoresCustomers reports whether the version gives every customer a score.
 func (v *loadedVersion) scoresCustomers() bool { return v.contract.Name != messages.Ranker }
 
 // score runs the model once.

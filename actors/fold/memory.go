@@ -35,7 +35,7 @@ func NewMemory(loc *time.Location, currency string) (*Memory, error) {
 	return m, m.applyControl(&footfallv1.Control{Kind: &footfallv1.Control_Epoch{Epoch: &footfallv1.EpochBegin{Rules: DefaultRules(loc)}}})
 }
 
-// KeepJournal returns a journal that receives the events for which keep is true, and those that
+// KeepJournal returns a journal that receives the events for which keep is true, and the events that
 // revise them. customNames are the names of the custom events among them. The events must not
 // change after Apply. It must be called before the first event.
 func (m *Memory) KeepJournal(customNames []string, keep func(*footfallv1.Event) bool) (Journal, error) {

@@ -137,7 +137,7 @@ func (h *Histogram) addScore(model uint16, value float32) {
 type Meaning struct {
 	// Probability is set if the values are between 0 and 1.
 	Probability bool
-	// Label is what the version predicts, such as churn_28d; empty if that is unknown.
+	// Label names the version's prediction, such as churn_28d; empty if that is unknown.
 	Label string
 	// Segments names the whole numbers that stand for segments.
 	Segments map[int]string

@@ -165,7 +165,7 @@ func (s *Sample) shrink() {
 // thin drops the customers from a hash on, and the products that only they have bought.
 func (s *Sample) thin(threshold uint64) {
 	old := *s
-	// The purchases that stay overwrite those that were already read.
+	// The purchases that stay overwrite entries that the loop has already read.
 	s.threshold, s.hashes, s.ends, s.purchases, s.products = threshold, nil, nil, s.purchases[:0], nil
 	clear(s.numbers)
 	s.copyCustomers(&old)

@@ -19,7 +19,7 @@ type Favourites struct {
 	// Top has the favourites of each kind: the most days first, then the highest spend.
 	Top map[Kind][]Favourite
 	// MoreThanOthers has the products, categories and brands that the customer buys far more than
-	// other customers do, the clearest first. Stopped has those that the customer no longer buys,
+	// other customers do, the clearest first. Stopped has the items that the customer no longer buys,
 	// in the order of Top.
 	MoreThanOthers, Stopped []Favourite
 }

@@ -1,4 +1,4 @@
-// Package recommend computes from a customer's order history what they like and what they will buy.
+// Package recommend computes a customer's favourites and recommendations from the order history.
 //
 // Nothing is stored per customer: each answer reads the whole history, so it follows the latest
 // order, refund or correction. A purchase is a product on a day, whatever its quantity. The numbers
@@ -23,7 +23,7 @@ type Purchases struct {
 	// Products are in the order of their first purchase.
 	Products []Product
 
-	orders []behavior.Order // those that count, by day
+	orders []behavior.Order // the orders that count, by day
 	index  map[string]int32 // of Products, by ID
 	// The remaining fields are buffers.
 	lines     []behavior.OrderLine

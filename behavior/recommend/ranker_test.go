@@ -40,7 +40,7 @@ func TestFeaturesOfACandidate(t *testing.T) {
 	}
 }
 
-// The rows of a past day equal those that were served on that day, whatever was bought later.
+// Training rows for a past day equal the rows served on that day. Later purchases do not change them.
 func TestCasesHaveTheServedFeatures(t *testing.T) {
 	const day, horizon = today - 40, 28
 	random := rand.New(rand.NewPCG(3, 4))

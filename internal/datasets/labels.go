@@ -33,7 +33,7 @@ type activity struct {
 
 type campaignTime struct{ received, ends int64 }
 
-// Outcome is what one customer did in a period (t, t+days]. Days are local calendar days: t+7 is
+// Outcome is one customer's activity in a period (t, t+days]. Days are local calendar days: t+7 is
 // the same time of day one week later.
 type Outcome struct {
 	// Covered is set if the data cover the period. Otherwise the outcome is unknown.

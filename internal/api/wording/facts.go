@@ -14,7 +14,7 @@ import (
 // maxDays is the upper limit of the features that count days. At it, the true value is unknown.
 const maxDays = 84
 
-// fact says what is true of the customer in a topic, as a clause.
+// fact returns a clause that describes the customer's values for a topic.
 func (w *writer) fact(topic string) string {
 	if f := w.model.Expressions.Find(topic); f != nil {
 		return w.ownFeature(f)

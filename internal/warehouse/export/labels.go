@@ -38,7 +38,7 @@ type Labels struct {
 	Purchase, Churn *bool
 	// Redeem is also nil if the customer had no active campaign.
 	Redeem *bool
-	// NextOrder is what was paid for the first order; nil without one.
+	// NextOrder is the total of the first order; nil without one.
 	NextOrder *float64
 }
 
