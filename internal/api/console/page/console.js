@@ -1,17 +1,19 @@
 // Shows the page that the address names: #/customers/1023?limit=50 is the page customers with the arguments ['1023'] and the query limit=50.
 import {kinds, problem, whenRefused} from './common.js';
-import {showToday} from './today.js';
-import {showCustomers} from './customers.js';
-import {showAudiences} from './audiences.js';
-import {showReports} from './reports.js';
-import {showKind} from './products.js';
-import {showImports} from './imports.js';
-import {showConnect} from './connect.js';
-import {showCluster, showModels} from './system.js';
 
+// pages has the module and the function of each page. A module is loaded when its page is first shown.
 const pages = {
-  '': showToday, customers: showCustomers, audiences: showAudiences, reports: showReports, imports: showImports, connect: showConnect, models: showModels, cluster: showCluster,
-  ...Object.fromEntries(Object.entries(kinds).map(([kind, page]) => [page, showKind(kind)])),
+  '': ['today', 'showToday'],
+  customers: ['customers', 'showCustomers'],
+  audiences: ['audiences', 'showAudiences'],
+  campaigns: ['campaigns', 'showCampaigns'],
+  reports: ['reports', 'showReports'],
+  imports: ['imports', 'showImports'],
+  destinations: ['destinations', 'showDestinations'],
+  connect: ['connect', 'showConnect'],
+  models: ['system', 'showModels'],
+  cluster: ['system', 'showCluster'],
+  ...Object.fromEntries(Object.values(kinds).map(page => [page, ['products', 'showKind']])),
 };
 const main = document.getElementById('main');
 const positions = new Map(); // how far each address was scrolled
@@ -30,11 +32,12 @@ async function route() {
   try {
     const [name, ...args] = path.split('/').map(decodeURIComponent);
     if (!Object.hasOwn(pages, name)) throw new Error(`There is no page “${name}”.`);
-    for (const link of document.querySelectorAll('nav a')) {
-      link.ariaCurrent = link.hash.replace(/^#\/?/, '') === (Object.values(kinds).includes(name) ? kinds.product : name) ? 'page' : null;
-      if (link.ariaCurrent) link.parentNode.scrollLeft = link.offsetLeft - link.parentNode.clientWidth / 2; // a phone has no room for all
-    }
-    content = await pages[name]({args, query: new URLSearchParams(query), signal});
+    const section = `#/${Object.values(kinds).includes(name) ? kinds.product : name}`;
+    for (const link of document.querySelectorAll('header nav a')) link.ariaCurrent = link.hash === section ? 'page' : null;
+    const [file, show] = pages[name];
+    const module = await import(`./${file}.js`).catch(cause => { throw new Error('This page could not be loaded. Reload it when the node answers again.', {cause}) });
+    if (signal.aborted) return;
+    content = await module[show]({name, args, query: new URLSearchParams(query), signal});
   } catch (err) {
     content = [problem(err)];
   }
@@ -53,6 +56,14 @@ async function route() {
 addEventListener('hashchange', route);
 
 document.getElementById('skip').onclick = () => main.focus();
+
+const more = document.getElementById('more');
+addEventListener('click', event => { if (!event.target.closest('#more summary')) more.open = false });
+more.onkeydown = event => {
+  if (event.key !== 'Escape') return;
+  more.open = false;
+  more.firstElementChild.focus();
+};
 
 const find = document.getElementById('find');
 find.onsubmit = event => {

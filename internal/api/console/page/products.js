@@ -4,11 +4,12 @@ import {likelyBuyers} from './customers.js';
 import {choice, periodDays, periods} from './pickers.js';
 import {briefly, periodOf, result, run} from './results.js';
 
-// showKind returns the page for a kind, such as product: without an ID the best sellers, else everything about that one.
-export const showKind = kind => async ({args: [id], query, signal}) => {
+// showKind shows the page of a kind, such as products: without an ID the best sellers, else everything about that one.
+export async function showKind({name, args: [id], query, signal}) {
+  const kind = Object.keys(kinds).find(kind => kinds[kind] === name);
   await shop();
   return id ? one(kind, id, query, signal) : all(kind, query, signal);
-};
+}
 
 // summaries returns a section for each {name, heading, parameters, rows}, and loads the reports in order: a node computes one at a time.
 async function summaries(reports, signal) {
