@@ -59,6 +59,11 @@ http:
     - selector: footfall.v1.AudienceService.TestAudience
       post: /v1/audiences:test
       body: "*"
+    - selector: footfall.v1.AudienceService.ConvertRule
+      post: /v1/rules:convert
+      body: "*"
+    - selector: footfall.v1.AudienceService.ListNames
+      get: /v1/names
     - selector: footfall.v1.AudienceService.ListAudienceCustomers
       get: /v1/audiences/{name}/customers
     - selector: footfall.v1.AudienceService.ListDestinations

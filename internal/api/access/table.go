@@ -39,6 +39,8 @@ var methods = map[string]Role{
 	"/footfall.v1.AudienceService/SaveAudience":          Operate,
 	"/footfall.v1.AudienceService/DeleteAudience":        Operate,
 	"/footfall.v1.AudienceService/TestAudience":          Read,
+	"/footfall.v1.AudienceService/ConvertRule":           Read,
+	"/footfall.v1.AudienceService/ListNames":             Read,
 	"/footfall.v1.AudienceService/ListAudienceCustomers": Read,
 	"/footfall.v1.AudienceService/WatchTransitions":      Read,
 	"/footfall.v1.AudienceService/ListDestinations":      Read,
