@@ -181,6 +181,15 @@ func (r Record) Custom(name string) iter.Seq2[int64, float64] {
 	}
 }
 
+// CustomNames yields the name of each of the customer's custom events. Names point into the record.
+func (r Record) CustomNames(yield func(string) bool) {
+	for n := range r.notes(partCustom) {
+		if !yield(n.name) {
+			return
+		}
+	}
+}
+
 // CartItem is a product in a customer's cart. Quantity is in thousandths.
 type CartItem struct {
 	ProductID string

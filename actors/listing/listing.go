@@ -58,6 +58,8 @@ type Page struct {
 	More bool
 	// Total is the number of matching customers, if the request has Count.
 	Total uint64
+	// Population is the number of customers before Where is applied, if the request has Count.
+	Population uint64
 }
 
 // Customer is a customer in a list.

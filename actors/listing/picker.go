@@ -28,8 +28,8 @@ type Picker struct {
 	needs expression.Needs
 	// best holds one more than the limit, to detect a next page. Once full, it is a heap with the
 	// last customer on top.
-	best  pickHeap
-	total uint64
+	best              pickHeap
+	total, population uint64
 }
 
 // NewPicker returns a picker that has not visited any customer.
@@ -97,6 +97,7 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 	if p.key != 0 && !v.Memberships.In(p.key) {
 		return
 	}
+	p.population++
 	at := Cursor{ID: id}
 	if p.byID() && !p.req.Count && !p.wanted(at) {
 		return
@@ -173,7 +174,7 @@ func (p *Picker) rule(r *Reader) *expression.Expression {
 
 // Page returns the page, once all customers are visited.
 func (p *Picker) Page(r *Reader) *Page {
-	out := &Page{Total: p.total, More: len(p.best) > p.req.Limit}
+	out := &Page{Total: p.total, Population: p.population, More: len(p.best) > p.req.Limit}
 	slices.SortFunc(p.best, func(a, b candidate) int { return a.Compare(b.Cursor) })
 	out.Customers = make([]Customer, min(len(p.best), p.req.Limit))
 	rule := p.rule(r)

@@ -206,16 +206,12 @@ func (s *Audiences) TestAudience(ctx context.Context, r *footfallv1.TestAudience
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.customers.list(ctx, &footfallv1.ListCustomersRequest{Limit: 1, Count: true, Guests: true}, "")
-	if err != nil {
-		return nil, err
-	}
 	found, err := s.customers.list(ctx, &footfallv1.ListCustomersRequest{Where: r.GetWhere(), Limit: limit, Count: true, Guests: true}, "")
 	if err != nil {
 		return nil, err
 	}
 	return &footfallv1.TestAudienceResponse{
-		Customers: found.GetTotal(), Total: all.GetTotal(), Examples: found.GetCustomers(), Precision: registry.Precision(rule.Daily()),
+		Customers: found.GetTotal(), Total: found.GetPopulation(), Examples: found.GetCustomers(), Precision: registry.Precision(rule.Daily()),
 		Missing: found.GetMissing(), Warnings: found.GetWarnings(),
 	}, nil
 }

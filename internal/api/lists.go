@@ -165,7 +165,7 @@ func (s *Customers) selectLocal(ctx context.Context, r *footfallv1.SelectCustome
 	if err != nil {
 		return nil, err
 	}
-	out := &footfallv1.SelectCustomersResponse{More: found.More, Total: found.Total}
+	out := &footfallv1.SelectCustomersResponse{More: found.More, Total: found.Total, Population: found.Population}
 	for i := range found.Customers {
 		c := &found.Customers[i]
 		out.Customers = append(out.Customers, renderListed(c))

@@ -1524,7 +1524,7 @@ var File_footfall_v1_audience_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\n" +
-	"\x1afootfall/v1/audience.proto\x12\vfootfall.v1\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdc\x03\n" +
+	"\x1afootfall/v1/audience.proto\x12\vfootfall.v1\x1a\x17footfall/v1/query.proto\x1a\x16footfall/v1/rule.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdc\x03\n" +
 	"\bAudience\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12 \n" +
@@ -1641,13 +1641,16 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\"N\n" +
 	"\x18RetryFailedCallsResponse\x12\x18\n" +
 	"\aretried\x18\x01 \x01(\x04R\aretried\x12\x18\n" +
-	"\amissing\x18\x02 \x03(\rR\amissing2\x94\t\n" +
+	"\amissing\x18\x02 \x03(\rR\amissing2\xb2\n" +
+	"\n" +
 	"\x0fAudienceService\x12V\n" +
 	"\rListAudiences\x12!.footfall.v1.ListAudiencesRequest\x1a\".footfall.v1.ListAudiencesResponse\x12E\n" +
 	"\vGetAudience\x12\x1f.footfall.v1.GetAudienceRequest\x1a\x15.footfall.v1.Audience\x12G\n" +
 	"\fSaveAudience\x12 .footfall.v1.SaveAudienceRequest\x1a\x15.footfall.v1.Audience\x12Y\n" +
 	"\x0eDeleteAudience\x12\".footfall.v1.DeleteAudienceRequest\x1a#.footfall.v1.DeleteAudienceResponse\x12S\n" +
-	"\fTestAudience\x12 .footfall.v1.TestAudienceRequest\x1a!.footfall.v1.TestAudienceResponse\x12f\n" +
+	"\fTestAudience\x12 .footfall.v1.TestAudienceRequest\x1a!.footfall.v1.TestAudienceResponse\x12P\n" +
+	"\vConvertRule\x12\x1f.footfall.v1.ConvertRuleRequest\x1a .footfall.v1.ConvertRuleResponse\x12J\n" +
+	"\tListNames\x12\x1d.footfall.v1.ListNamesRequest\x1a\x1e.footfall.v1.ListNamesResponse\x12f\n" +
 	"\x15ListAudienceCustomers\x12).footfall.v1.ListAudienceCustomersRequest\x1a\".footfall.v1.ListCustomersResponse\x12a\n" +
 	"\x10WatchTransitions\x12$.footfall.v1.WatchTransitionsRequest\x1a%.footfall.v1.WatchTransitionsResponse0\x01\x12_\n" +
 	"\x10ListDestinations\x12$.footfall.v1.ListDestinationsRequest\x1a%.footfall.v1.ListDestinationsResponse\x12R\n" +
@@ -1697,8 +1700,12 @@ var file_footfall_v1_audience_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),        // 23: google.protobuf.Timestamp
 	(*ListedCustomer)(nil),               // 24: footfall.v1.ListedCustomer
 	(*Transition)(nil),                   // 25: footfall.v1.Transition
-	(*ListCustomersResponse)(nil),        // 26: footfall.v1.ListCustomersResponse
-	(*WatchTransitionsResponse)(nil),     // 27: footfall.v1.WatchTransitionsResponse
+	(*ConvertRuleRequest)(nil),           // 26: footfall.v1.ConvertRuleRequest
+	(*ListNamesRequest)(nil),             // 27: footfall.v1.ListNamesRequest
+	(*ConvertRuleResponse)(nil),          // 28: footfall.v1.ConvertRuleResponse
+	(*ListNamesResponse)(nil),            // 29: footfall.v1.ListNamesResponse
+	(*ListCustomersResponse)(nil),        // 30: footfall.v1.ListCustomersResponse
+	(*WatchTransitionsResponse)(nil),     // 31: footfall.v1.WatchTransitionsResponse
 }
 var file_footfall_v1_audience_proto_depIdxs = []int32{
 	23, // 0: footfall.v1.Audience.changed:type_name -> google.protobuf.Timestamp
@@ -1715,29 +1722,33 @@ var file_footfall_v1_audience_proto_depIdxs = []int32{
 	4,  // 11: footfall.v1.AudienceService.SaveAudience:input_type -> footfall.v1.SaveAudienceRequest
 	5,  // 12: footfall.v1.AudienceService.DeleteAudience:input_type -> footfall.v1.DeleteAudienceRequest
 	7,  // 13: footfall.v1.AudienceService.TestAudience:input_type -> footfall.v1.TestAudienceRequest
-	9,  // 14: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
-	10, // 15: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
-	12, // 16: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
-	14, // 17: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
-	15, // 18: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
-	16, // 19: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
-	17, // 20: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
-	20, // 21: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
-	2,  // 22: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
-	0,  // 23: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
-	0,  // 24: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
-	6,  // 25: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
-	8,  // 26: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
-	26, // 27: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
-	27, // 28: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
-	13, // 29: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
-	11, // 30: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
-	11, // 31: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
-	11, // 32: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
-	18, // 33: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
-	21, // 34: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
-	22, // [22:35] is the sub-list for method output_type
-	9,  // [9:22] is the sub-list for method input_type
+	26, // 14: footfall.v1.AudienceService.ConvertRule:input_type -> footfall.v1.ConvertRuleRequest
+	27, // 15: footfall.v1.AudienceService.ListNames:input_type -> footfall.v1.ListNamesRequest
+	9,  // 16: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
+	10, // 17: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
+	12, // 18: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
+	14, // 19: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
+	15, // 20: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
+	16, // 21: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
+	17, // 22: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
+	20, // 23: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
+	2,  // 24: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
+	0,  // 25: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
+	0,  // 26: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
+	6,  // 27: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
+	8,  // 28: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
+	28, // 29: footfall.v1.AudienceService.ConvertRule:output_type -> footfall.v1.ConvertRuleResponse
+	29, // 30: footfall.v1.AudienceService.ListNames:output_type -> footfall.v1.ListNamesResponse
+	30, // 31: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
+	31, // 32: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
+	13, // 33: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
+	11, // 34: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
+	11, // 35: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
+	11, // 36: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
+	18, // 37: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
+	21, // 38: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
+	24, // [24:39] is the sub-list for method output_type
+	9,  // [9:24] is the sub-list for method input_type
 	9,  // [9:9] is the sub-list for extension type_name
 	9,  // [9:9] is the sub-list for extension extendee
 	0,  // [0:9] is the sub-list for field type_name
@@ -1749,6 +1760,7 @@ func file_footfall_v1_audience_proto_init() {
 		return
 	}
 	file_footfall_v1_query_proto_init()
+	file_footfall_v1_rule_proto_init()
 	file_footfall_v1_transition_proto_init()
 	file_footfall_v1_audience_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}

@@ -24,6 +24,8 @@ const (
 	AudienceService_SaveAudience_FullMethodName          = "/footfall.v1.AudienceService/SaveAudience"
 	AudienceService_DeleteAudience_FullMethodName        = "/footfall.v1.AudienceService/DeleteAudience"
 	AudienceService_TestAudience_FullMethodName          = "/footfall.v1.AudienceService/TestAudience"
+	AudienceService_ConvertRule_FullMethodName           = "/footfall.v1.AudienceService/ConvertRule"
+	AudienceService_ListNames_FullMethodName             = "/footfall.v1.AudienceService/ListNames"
 	AudienceService_ListAudienceCustomers_FullMethodName = "/footfall.v1.AudienceService/ListAudienceCustomers"
 	AudienceService_WatchTransitions_FullMethodName      = "/footfall.v1.AudienceService/WatchTransitions"
 	AudienceService_ListDestinations_FullMethodName      = "/footfall.v1.AudienceService/ListDestinations"
@@ -49,6 +51,11 @@ type AudienceServiceClient interface {
 	DeleteAudience(ctx context.Context, in *DeleteAudienceRequest, opts ...grpc.CallOption) (*DeleteAudienceResponse, error)
 	// TestAudience counts the customers who match a rule, without saving it.
 	TestAudience(ctx context.Context, in *TestAudienceRequest, opts ...grpc.CallOption) (*TestAudienceResponse, error)
+	// ConvertRule converts a rule from its text to a tree of conditions, or back.
+	ConvertRule(ctx context.Context, in *ConvertRuleRequest, opts ...grpc.CallOption) (*ConvertRuleResponse, error)
+	// ListNames lists the stores, attributes and other names that rules can use. Each node reads its
+	// customers for at most half a second.
+	ListNames(ctx context.Context, in *ListNamesRequest, opts ...grpc.CallOption) (*ListNamesResponse, error)
 	// ListAudienceCustomers lists the members of an audience.
 	ListAudienceCustomers(ctx context.Context, in *ListAudienceCustomersRequest, opts ...grpc.CallOption) (*ListCustomersResponse, error)
 	// WatchTransitions sends every transition, in order for each customer.
@@ -119,6 +126,26 @@ func (c *audienceServiceClient) TestAudience(ctx context.Context, in *TestAudien
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TestAudienceResponse)
 	err := c.cc.Invoke(ctx, AudienceService_TestAudience_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *audienceServiceClient) ConvertRule(ctx context.Context, in *ConvertRuleRequest, opts ...grpc.CallOption) (*ConvertRuleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConvertRuleResponse)
+	err := c.cc.Invoke(ctx, AudienceService_ConvertRule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *audienceServiceClient) ListNames(ctx context.Context, in *ListNamesRequest, opts ...grpc.CallOption) (*ListNamesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListNamesResponse)
+	err := c.cc.Invoke(ctx, AudienceService_ListNames_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -229,6 +256,11 @@ type AudienceServiceServer interface {
 	DeleteAudience(context.Context, *DeleteAudienceRequest) (*DeleteAudienceResponse, error)
 	// TestAudience counts the customers who match a rule, without saving it.
 	TestAudience(context.Context, *TestAudienceRequest) (*TestAudienceResponse, error)
+	// ConvertRule converts a rule from its text to a tree of conditions, or back.
+	ConvertRule(context.Context, *ConvertRuleRequest) (*ConvertRuleResponse, error)
+	// ListNames lists the stores, attributes and other names that rules can use. Each node reads its
+	// customers for at most half a second.
+	ListNames(context.Context, *ListNamesRequest) (*ListNamesResponse, error)
 	// ListAudienceCustomers lists the members of an audience.
 	ListAudienceCustomers(context.Context, *ListAudienceCustomersRequest) (*ListCustomersResponse, error)
 	// WatchTransitions sends every transition, in order for each customer.
@@ -269,6 +301,12 @@ func (UnimplementedAudienceServiceServer) DeleteAudience(context.Context, *Delet
 }
 func (UnimplementedAudienceServiceServer) TestAudience(context.Context, *TestAudienceRequest) (*TestAudienceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TestAudience not implemented")
+}
+func (UnimplementedAudienceServiceServer) ConvertRule(context.Context, *ConvertRuleRequest) (*ConvertRuleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConvertRule not implemented")
+}
+func (UnimplementedAudienceServiceServer) ListNames(context.Context, *ListNamesRequest) (*ListNamesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListNames not implemented")
 }
 func (UnimplementedAudienceServiceServer) ListAudienceCustomers(context.Context, *ListAudienceCustomersRequest) (*ListCustomersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListAudienceCustomers not implemented")
@@ -401,6 +439,42 @@ func _AudienceService_TestAudience_Handler(srv interface{}, ctx context.Context,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AudienceServiceServer).TestAudience(ctx, req.(*TestAudienceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AudienceService_ConvertRule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConvertRuleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AudienceServiceServer).ConvertRule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AudienceService_ConvertRule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AudienceServiceServer).ConvertRule(ctx, req.(*ConvertRuleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AudienceService_ListNames_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListNamesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AudienceServiceServer).ListNames(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AudienceService_ListNames_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AudienceServiceServer).ListNames(ctx, req.(*ListNamesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -568,6 +642,14 @@ var AudienceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TestAudience",
 			Handler:    _AudienceService_TestAudience_Handler,
+		},
+		{
+			MethodName: "ConvertRule",
+			Handler:    _AudienceService_ConvertRule_Handler,
+		},
+		{
+			MethodName: "ListNames",
+			Handler:    _AudienceService_ListNames_Handler,
 		},
 		{
 			MethodName: "ListAudienceCustomers",

@@ -1353,7 +1353,9 @@ type ListCustomersResponse struct {
 	Missing []uint32 `protobuf:"varint,4,rep,packed,name=missing,proto3" json:"missing,omitempty"`
 	// Names in the expression that no customer has, such as a misspelt product, each with the
 	// nearest known name. Only the first page has them.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The number of customers before where is applied; set if the request has count.
+	Population    *uint64 `protobuf:"varint,9,opt,name=population,proto3,oneof" json:"population,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1421,6 +1423,13 @@ func (x *ListCustomersResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *ListCustomersResponse) GetPopulation() uint64 {
+	if x != nil && x.Population != nil {
+		return *x.Population
+	}
+	return 0
 }
 
 // ListedCustomer is the summary of a customer in a list.
@@ -1622,6 +1631,7 @@ type SelectCustomersResponse struct {
 	// Whether more customers follow.
 	More          bool   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	Total         uint64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
+	Population    uint64 `protobuf:"varint,9,opt,name=population,proto3" json:"population,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1680,6 +1690,13 @@ func (x *SelectCustomersResponse) GetMore() bool {
 func (x *SelectCustomersResponse) GetTotal() uint64 {
 	if x != nil {
 		return x.Total
+	}
+	return 0
+}
+
+func (x *SelectCustomersResponse) GetPopulation() uint64 {
+	if x != nil {
+		return x.Population
 	}
 	return 0
 }
@@ -3389,14 +3406,18 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x05count\x18\x05 \x01(\bR\x05count\x12\x16\n" +
 	"\x06guests\x18\x06 \x01(\bR\x06guests\x12\x1a\n" +
 	"\bunsorted\x18\a \x01(\bR\bunsorted\x12\"\n" +
-	"\rlikely_to_buy\x18\b \x01(\tR\vlikelyToBuy\"\xca\x01\n" +
+	"\rlikely_to_buy\x18\b \x01(\tR\vlikelyToBuy\"\xfe\x01\n" +
 	"\x15ListCustomersResponse\x129\n" +
 	"\tcustomers\x18\x01 \x03(\v2\x1b.footfall.v1.ListedCustomerR\tcustomers\x12\x1b\n" +
 	"\tnext_page\x18\x02 \x01(\tR\bnextPage\x12\x19\n" +
 	"\x05total\x18\x03 \x01(\x04H\x00R\x05total\x88\x01\x01\x12\x18\n" +
 	"\amissing\x18\x04 \x03(\rR\amissing\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarningsB\b\n" +
-	"\x06_total\"\xba\x04\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12#\n" +
+	"\n" +
+	"population\x18\t \x01(\x04H\x01R\n" +
+	"population\x88\x01\x01B\b\n" +
+	"\x06_totalB\r\n" +
+	"\v_population\"\xba\x04\n" +
 	"\x0eListedCustomer\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12?\n" +
@@ -3424,12 +3445,15 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"ListCursor\x12\x12\n" +
 	"\x04rank\x18\x01 \x01(\x01R\x04rank\x12\x1f\n" +
 	"\vcustomer_id\x18\x02 \x01(\tR\n" +
-	"customerId\"\xb1\x01\n" +
+	"customerId\"\xd1\x01\n" +
 	"\x17SelectCustomersResponse\x129\n" +
 	"\tcustomers\x18\x01 \x03(\v2\x1b.footfall.v1.ListedCustomerR\tcustomers\x121\n" +
 	"\acursors\x18\x02 \x03(\v2\x17.footfall.v1.ListCursorR\acursors\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
-	"\x05total\x18\x04 \x01(\x04R\x05total\"%\n" +
+	"\x05total\x18\x04 \x01(\x04R\x05total\x12\x1e\n" +
+	"\n" +
+	"population\x18\t \x01(\x04R\n" +
+	"population\"%\n" +
 	"\x0fGetSalesRequest\x12\x12\n" +
 	"\x04days\x18\x01 \x01(\rR\x04days\"h\n" +
 	"\x05Sales\x12)\n" +

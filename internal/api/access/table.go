@@ -176,6 +176,8 @@ var routes = []route{
 	{http.MethodPost, "/v1/trainings", Operate},
 	{http.MethodGet, "/v1/audiences", Read},
 	{http.MethodPost, "/v1/audiences:test", Read},
+	{http.MethodPost, "/v1/rules:convert", Read},
+	{http.MethodGet, "/v1/names", Read},
 	{http.MethodGet, "/v1/audiences/{name}", Read},
 	{http.MethodPut, "/v1/audiences/{name}", Operate},
 	{http.MethodDelete, "/v1/audiences/{name}", Operate},

@@ -164,9 +164,10 @@ func (l *lister) response(ctx context.Context) (*footfallv1.ListCustomersRespons
 		out.NextPage = l.next.token(l.request, l.audience)
 	}
 	if l.request.GetCount() {
-		out.Total = new(uint64)
+		out.Total, out.Population = new(uint64), new(uint64)
 		for _, part := range l.parts {
 			*out.Total += part.GetTotal()
+			*out.Population += part.GetPopulation()
 		}
 	}
 	return out, nil
