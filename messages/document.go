@@ -26,6 +26,8 @@ const (
 	AudienceDocument DocumentKind = "audience"
 	// DestinationDocument is the operator-controlled state of a destination.
 	DestinationDocument DocumentKind = "destination"
+	// CampaignDocument is a campaign.
+	CampaignDocument DocumentKind = "campaign"
 	// TrainingDocument is the cluster's history of training requests and results. There is only
 	// one.
 	TrainingDocument DocumentKind = "training"
@@ -57,7 +59,7 @@ const (
 func DocumentKinds() []DocumentKind {
 	return []DocumentKind{
 		RolloutDocument, AudienceDocument, DestinationDocument, TrainingDocument, ClusterDocument, TrackerDocument, ProductDocument, ImportDocument,
-		RemovalDocument, StatisticsDocument,
+		RemovalDocument, StatisticsDocument, CampaignDocument,
 	}
 }
 

@@ -1137,8 +1137,11 @@ type EventChanges struct {
 	Index  uint32 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Orders []byte `protobuf:"bytes,3,opt,name=orders,proto3" json:"orders,omitempty"`
 	// Set if the visible ID has changed, or whether the ID is shared.
-	VisibleId     *string `protobuf:"bytes,4,opt,name=visible_id,json=visibleId,proto3,oneof" json:"visible_id,omitempty"`
-	Shared        bool    `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
+	VisibleId *string `protobuf:"bytes,4,opt,name=visible_id,json=visibleId,proto3,oneof" json:"visible_id,omitempty"`
+	Shared    bool    `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
+	// The encoded assignments to campaigns that the record has gained, and whether it has lost all.
+	Assignments   []byte `protobuf:"bytes,6,opt,name=assignments,proto3" json:"assignments,omitempty"`
+	Unassigned    bool   `protobuf:"varint,7,opt,name=unassigned,proto3" json:"unassigned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1204,6 +1207,20 @@ func (x *EventChanges) GetVisibleId() string {
 func (x *EventChanges) GetShared() bool {
 	if x != nil {
 		return x.Shared
+	}
+	return false
+}
+
+func (x *EventChanges) GetAssignments() []byte {
+	if x != nil {
+		return x.Assignments
+	}
+	return nil
+}
+
+func (x *EventChanges) GetUnassigned() bool {
+	if x != nil {
+		return x.Unassigned
 	}
 	return false
 }
@@ -1556,14 +1573,18 @@ const file_footfall_v1_checkpoint_proto_rawDesc = "" +
 	"\x04runs\x18\x03 \x01(\fR\x04runs\x12\x18\n" +
 	"\areasons\x18\x04 \x03(\tR\areasons\x123\n" +
 	"\breleased\x18\x05 \x03(\v2\x17.footfall.v1.EarlyEventR\breleased\x123\n" +
-	"\achanges\x18\a \x03(\v2\x19.footfall.v1.EventChangesR\achanges\"\x9f\x01\n" +
+	"\achanges\x18\a \x03(\v2\x19.footfall.v1.EventChangesR\achanges\"\xe1\x01\n" +
 	"\fEventChanges\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x16\n" +
 	"\x06orders\x18\x03 \x01(\fR\x06orders\x12\"\n" +
 	"\n" +
 	"visible_id\x18\x04 \x01(\tH\x00R\tvisibleId\x88\x01\x01\x12\x16\n" +
-	"\x06shared\x18\x05 \x01(\bR\x06sharedB\r\n" +
+	"\x06shared\x18\x05 \x01(\bR\x06shared\x12 \n" +
+	"\vassignments\x18\x06 \x01(\fR\vassignments\x12\x1e\n" +
+	"\n" +
+	"unassigned\x18\a \x01(\bR\n" +
+	"unassignedB\r\n" +
 	"\v_visible_id\"=\n" +
 	"\tRelayMark\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1a\n" +

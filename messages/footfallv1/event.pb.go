@@ -60,6 +60,7 @@ type Event struct {
 	//	*Event_Consent
 	//	*Event_Custom
 	//	*Event_Retract
+	//	*Event_CampaignAssigned
 	Kind          isEvent_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -277,6 +278,15 @@ func (x *Event) GetRetract() *Retract {
 	return nil
 }
 
+func (x *Event) GetCampaignAssigned() *CampaignAssigned {
+	if x != nil {
+		if x, ok := x.Kind.(*Event_CampaignAssigned); ok {
+			return x.CampaignAssigned
+		}
+	}
+	return nil
+}
+
 type isEvent_Kind interface {
 	isEvent_Kind()
 }
@@ -351,6 +361,11 @@ type Event_Retract struct {
 	Retract *Retract `protobuf:"bytes,23,opt,name=retract,proto3,oneof"`
 }
 
+type Event_CampaignAssigned struct {
+	// A campaign has put the customer into a group. Only nodes write it.
+	CampaignAssigned *CampaignAssigned `protobuf:"bytes,24,opt,name=campaign_assigned,json=campaignAssigned,proto3,oneof"`
+}
+
 func (*Event_Purchase) isEvent_Kind() {}
 
 func (*Event_Refund) isEvent_Kind() {}
@@ -378,6 +393,8 @@ func (*Event_Consent) isEvent_Kind() {}
 func (*Event_Custom) isEvent_Kind() {}
 
 func (*Event_Retract) isEvent_Kind() {}
+
+func (*Event_CampaignAssigned) isEvent_Kind() {}
 
 // Import marks an event as a restatement. It replaces the current version of the event whatever its
 // revision, unless that version is newer than as_of.
@@ -956,6 +973,71 @@ func (x *CampaignReceived) GetEnds() *timestamppb.Timestamp {
 	return nil
 }
 
+// CampaignAssigned says that a campaign has put a customer into a group, or has left the customer out.
+type CampaignAssigned struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the campaign.
+	CampaignId string `protobuf:"bytes,1,opt,name=campaign_id,json=campaignId,proto3" json:"campaign_id,omitempty"`
+	// treated or held_out; or the reason for leaving the customer out: no_consent or frequency_cap.
+	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	// The number of the customer's groups in other campaigns at the decision. The event has no effect
+	// if that number has changed, because the frequency cap was checked without the others.
+	OtherGroups   uint32 `protobuf:"varint,3,opt,name=other_groups,json=otherGroups,proto3" json:"other_groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CampaignAssigned) Reset() {
+	*x = CampaignAssigned{}
+	mi := &file_footfall_v1_event_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CampaignAssigned) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CampaignAssigned) ProtoMessage() {}
+
+func (x *CampaignAssigned) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_event_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CampaignAssigned.ProtoReflect.Descriptor instead.
+func (*CampaignAssigned) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CampaignAssigned) GetCampaignId() string {
+	if x != nil {
+		return x.CampaignId
+	}
+	return ""
+}
+
+func (x *CampaignAssigned) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *CampaignAssigned) GetOtherGroups() uint32 {
+	if x != nil {
+		return x.OtherGroups
+	}
+	return 0
+}
+
 // CouponRedeemed says that a customer used a coupon.
 type CouponRedeemed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -971,7 +1053,7 @@ type CouponRedeemed struct {
 
 func (x *CouponRedeemed) Reset() {
 	*x = CouponRedeemed{}
-	mi := &file_footfall_v1_event_proto_msgTypes[9]
+	mi := &file_footfall_v1_event_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -983,7 +1065,7 @@ func (x *CouponRedeemed) String() string {
 func (*CouponRedeemed) ProtoMessage() {}
 
 func (x *CouponRedeemed) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[9]
+	mi := &file_footfall_v1_event_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -996,7 +1078,7 @@ func (x *CouponRedeemed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CouponRedeemed.ProtoReflect.Descriptor instead.
 func (*CouponRedeemed) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CouponRedeemed) GetCouponId() string {
@@ -1031,7 +1113,7 @@ type Profile struct {
 
 func (x *Profile) Reset() {
 	*x = Profile{}
-	mi := &file_footfall_v1_event_proto_msgTypes[10]
+	mi := &file_footfall_v1_event_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1125,7 @@ func (x *Profile) String() string {
 func (*Profile) ProtoMessage() {}
 
 func (x *Profile) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[10]
+	mi := &file_footfall_v1_event_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1138,7 @@ func (x *Profile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Profile.ProtoReflect.Descriptor instead.
 func (*Profile) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Profile) GetAttributes() map[string]string {
@@ -1079,7 +1161,7 @@ type Identify struct {
 
 func (x *Identify) Reset() {
 	*x = Identify{}
-	mi := &file_footfall_v1_event_proto_msgTypes[11]
+	mi := &file_footfall_v1_event_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1173,7 @@ func (x *Identify) String() string {
 func (*Identify) ProtoMessage() {}
 
 func (x *Identify) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[11]
+	mi := &file_footfall_v1_event_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1186,7 @@ func (x *Identify) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identify.ProtoReflect.Descriptor instead.
 func (*Identify) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Identify) GetKnownAs() string {
@@ -1132,7 +1214,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_footfall_v1_event_proto_msgTypes[12]
+	mi := &file_footfall_v1_event_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1226,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[12]
+	mi := &file_footfall_v1_event_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1239,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Erase) GetReason() string {
@@ -1179,7 +1261,7 @@ type Void struct {
 
 func (x *Void) Reset() {
 	*x = Void{}
-	mi := &file_footfall_v1_event_proto_msgTypes[13]
+	mi := &file_footfall_v1_event_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1273,7 @@ func (x *Void) String() string {
 func (*Void) ProtoMessage() {}
 
 func (x *Void) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[13]
+	mi := &file_footfall_v1_event_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1286,7 @@ func (x *Void) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Void.ProtoReflect.Descriptor instead.
 func (*Void) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Void) GetKind() string {
@@ -1229,7 +1311,7 @@ type Consent struct {
 
 func (x *Consent) Reset() {
 	*x = Consent{}
-	mi := &file_footfall_v1_event_proto_msgTypes[14]
+	mi := &file_footfall_v1_event_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1323,7 @@ func (x *Consent) String() string {
 func (*Consent) ProtoMessage() {}
 
 func (x *Consent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[14]
+	mi := &file_footfall_v1_event_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1336,7 @@ func (x *Consent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consent.ProtoReflect.Descriptor instead.
 func (*Consent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Consent) GetPurpose() string {
@@ -1293,7 +1375,7 @@ type Custom struct {
 
 func (x *Custom) Reset() {
 	*x = Custom{}
-	mi := &file_footfall_v1_event_proto_msgTypes[15]
+	mi := &file_footfall_v1_event_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1305,7 +1387,7 @@ func (x *Custom) String() string {
 func (*Custom) ProtoMessage() {}
 
 func (x *Custom) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[15]
+	mi := &file_footfall_v1_event_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1318,7 +1400,7 @@ func (x *Custom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Custom.ProtoReflect.Descriptor instead.
 func (*Custom) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Custom) GetName() string {
@@ -1353,7 +1435,7 @@ type Retract struct {
 
 func (x *Retract) Reset() {
 	*x = Retract{}
-	mi := &file_footfall_v1_event_proto_msgTypes[16]
+	mi := &file_footfall_v1_event_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1447,7 @@ func (x *Retract) String() string {
 func (*Retract) ProtoMessage() {}
 
 func (x *Retract) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_event_proto_msgTypes[16]
+	mi := &file_footfall_v1_event_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1460,7 @@ func (x *Retract) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retract.ProtoReflect.Descriptor instead.
 func (*Retract) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_event_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_event_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Retract) GetImportId() string {
@@ -1392,7 +1474,7 @@ var File_footfall_v1_event_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_event_proto_rawDesc = "" +
 	"\n" +
-	"\x17footfall/v1/event.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\a\n" +
+	"\x17footfall/v1/event.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\b\n" +
 	"\x05Event\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\x1f\n" +
 	"\vcustomer_id\x18\x02 \x01(\tR\n" +
@@ -1417,7 +1499,8 @@ const file_footfall_v1_event_proto_rawDesc = "" +
 	"\x04void\x18\x14 \x01(\v2\x11.footfall.v1.VoidH\x00R\x04void\x120\n" +
 	"\aconsent\x18\x15 \x01(\v2\x14.footfall.v1.ConsentH\x00R\aconsent\x12-\n" +
 	"\x06custom\x18\x16 \x01(\v2\x13.footfall.v1.CustomH\x00R\x06custom\x120\n" +
-	"\aretract\x18\x17 \x01(\v2\x14.footfall.v1.RetractH\x00R\aretractB\x06\n" +
+	"\aretract\x18\x17 \x01(\v2\x14.footfall.v1.RetractH\x00R\aretract\x12L\n" +
+	"\x11campaign_assigned\x18\x18 \x01(\v2\x1d.footfall.v1.CampaignAssignedH\x00R\x10campaignAssignedB\x06\n" +
 	"\x04kindB\v\n" +
 	"\t_revision\"I\n" +
 	"\x06Import\x12\x0e\n" +
@@ -1470,7 +1553,12 @@ const file_footfall_v1_event_proto_rawDesc = "" +
 	"\vcampaign_id\x18\x01 \x01(\tR\n" +
 	"campaignId\x12#\n" +
 	"\rcampaign_type\x18\x02 \x01(\tR\fcampaignType\x12.\n" +
-	"\x04ends\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\"k\n" +
+	"\x04ends\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\"l\n" +
+	"\x10CampaignAssigned\x12\x1f\n" +
+	"\vcampaign_id\x18\x01 \x01(\tR\n" +
+	"campaignId\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12!\n" +
+	"\fother_groups\x18\x03 \x01(\rR\votherGroups\"k\n" +
 	"\x0eCouponRedeemed\x12\x1b\n" +
 	"\tcoupon_id\x18\x01 \x01(\tR\bcouponId\x12\x1f\n" +
 	"\vcampaign_id\x18\x02 \x01(\tR\n" +
@@ -1520,7 +1608,7 @@ func file_footfall_v1_event_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_event_proto_rawDescData
 }
 
-var file_footfall_v1_event_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_footfall_v1_event_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_footfall_v1_event_proto_goTypes = []any{
 	(*Event)(nil),                 // 0: footfall.v1.Event
 	(*Import)(nil),                // 1: footfall.v1.Import
@@ -1531,20 +1619,21 @@ var file_footfall_v1_event_proto_goTypes = []any{
 	(*PageView)(nil),              // 6: footfall.v1.PageView
 	(*CartChange)(nil),            // 7: footfall.v1.CartChange
 	(*CampaignReceived)(nil),      // 8: footfall.v1.CampaignReceived
-	(*CouponRedeemed)(nil),        // 9: footfall.v1.CouponRedeemed
-	(*Profile)(nil),               // 10: footfall.v1.Profile
-	(*Identify)(nil),              // 11: footfall.v1.Identify
-	(*Erase)(nil),                 // 12: footfall.v1.Erase
-	(*Void)(nil),                  // 13: footfall.v1.Void
-	(*Consent)(nil),               // 14: footfall.v1.Consent
-	(*Custom)(nil),                // 15: footfall.v1.Custom
-	(*Retract)(nil),               // 16: footfall.v1.Retract
-	nil,                           // 17: footfall.v1.Profile.AttributesEntry
-	nil,                           // 18: footfall.v1.Custom.PropertiesEntry
-	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
+	(*CampaignAssigned)(nil),      // 9: footfall.v1.CampaignAssigned
+	(*CouponRedeemed)(nil),        // 10: footfall.v1.CouponRedeemed
+	(*Profile)(nil),               // 11: footfall.v1.Profile
+	(*Identify)(nil),              // 12: footfall.v1.Identify
+	(*Erase)(nil),                 // 13: footfall.v1.Erase
+	(*Void)(nil),                  // 14: footfall.v1.Void
+	(*Consent)(nil),               // 15: footfall.v1.Consent
+	(*Custom)(nil),                // 16: footfall.v1.Custom
+	(*Retract)(nil),               // 17: footfall.v1.Retract
+	nil,                           // 18: footfall.v1.Profile.AttributesEntry
+	nil,                           // 19: footfall.v1.Custom.PropertiesEntry
+	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
 }
 var file_footfall_v1_event_proto_depIdxs = []int32{
-	19, // 0: footfall.v1.Event.time:type_name -> google.protobuf.Timestamp
+	20, // 0: footfall.v1.Event.time:type_name -> google.protobuf.Timestamp
 	1,  // 1: footfall.v1.Event.import:type_name -> footfall.v1.Import
 	3,  // 2: footfall.v1.Event.purchase:type_name -> footfall.v1.Purchase
 	5,  // 3: footfall.v1.Event.refund:type_name -> footfall.v1.Refund
@@ -1552,27 +1641,28 @@ var file_footfall_v1_event_proto_depIdxs = []int32{
 	7,  // 5: footfall.v1.Event.cart_add:type_name -> footfall.v1.CartChange
 	7,  // 6: footfall.v1.Event.cart_remove:type_name -> footfall.v1.CartChange
 	8,  // 7: footfall.v1.Event.campaign_received:type_name -> footfall.v1.CampaignReceived
-	9,  // 8: footfall.v1.Event.coupon_redeemed:type_name -> footfall.v1.CouponRedeemed
-	10, // 9: footfall.v1.Event.profile:type_name -> footfall.v1.Profile
-	11, // 10: footfall.v1.Event.identify:type_name -> footfall.v1.Identify
-	12, // 11: footfall.v1.Event.erase:type_name -> footfall.v1.Erase
-	13, // 12: footfall.v1.Event.void:type_name -> footfall.v1.Void
-	14, // 13: footfall.v1.Event.consent:type_name -> footfall.v1.Consent
-	15, // 14: footfall.v1.Event.custom:type_name -> footfall.v1.Custom
-	16, // 15: footfall.v1.Event.retract:type_name -> footfall.v1.Retract
-	19, // 16: footfall.v1.Import.as_of:type_name -> google.protobuf.Timestamp
-	0,  // 17: footfall.v1.EventBatch.events:type_name -> footfall.v1.Event
-	4,  // 18: footfall.v1.Purchase.lines:type_name -> footfall.v1.Line
-	4,  // 19: footfall.v1.Refund.lines:type_name -> footfall.v1.Line
-	19, // 20: footfall.v1.CampaignReceived.ends:type_name -> google.protobuf.Timestamp
-	17, // 21: footfall.v1.Profile.attributes:type_name -> footfall.v1.Profile.AttributesEntry
-	19, // 22: footfall.v1.Consent.until:type_name -> google.protobuf.Timestamp
-	18, // 23: footfall.v1.Custom.properties:type_name -> footfall.v1.Custom.PropertiesEntry
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	10, // 8: footfall.v1.Event.coupon_redeemed:type_name -> footfall.v1.CouponRedeemed
+	11, // 9: footfall.v1.Event.profile:type_name -> footfall.v1.Profile
+	12, // 10: footfall.v1.Event.identify:type_name -> footfall.v1.Identify
+	13, // 11: footfall.v1.Event.erase:type_name -> footfall.v1.Erase
+	14, // 12: footfall.v1.Event.void:type_name -> footfall.v1.Void
+	15, // 13: footfall.v1.Event.consent:type_name -> footfall.v1.Consent
+	16, // 14: footfall.v1.Event.custom:type_name -> footfall.v1.Custom
+	17, // 15: footfall.v1.Event.retract:type_name -> footfall.v1.Retract
+	9,  // 16: footfall.v1.Event.campaign_assigned:type_name -> footfall.v1.CampaignAssigned
+	20, // 17: footfall.v1.Import.as_of:type_name -> google.protobuf.Timestamp
+	0,  // 18: footfall.v1.EventBatch.events:type_name -> footfall.v1.Event
+	4,  // 19: footfall.v1.Purchase.lines:type_name -> footfall.v1.Line
+	4,  // 20: footfall.v1.Refund.lines:type_name -> footfall.v1.Line
+	20, // 21: footfall.v1.CampaignReceived.ends:type_name -> google.protobuf.Timestamp
+	18, // 22: footfall.v1.Profile.attributes:type_name -> footfall.v1.Profile.AttributesEntry
+	20, // 23: footfall.v1.Consent.until:type_name -> google.protobuf.Timestamp
+	19, // 24: footfall.v1.Custom.properties:type_name -> footfall.v1.Custom.PropertiesEntry
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_event_proto_init() }
@@ -1595,15 +1685,16 @@ func file_footfall_v1_event_proto_init() {
 		(*Event_Consent)(nil),
 		(*Event_Custom)(nil),
 		(*Event_Retract)(nil),
+		(*Event_CampaignAssigned)(nil),
 	}
-	file_footfall_v1_event_proto_msgTypes[14].OneofWrappers = []any{}
+	file_footfall_v1_event_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_event_proto_rawDesc), len(file_footfall_v1_event_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

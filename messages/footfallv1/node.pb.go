@@ -93,6 +93,95 @@ func (x *SelectCustomersRequest) GetAfter() *ListCursor {
 	return nil
 }
 
+type CountCampaignsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountCampaignsRequest) Reset() {
+	*x = CountCampaignsRequest{}
+	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountCampaignsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountCampaignsRequest) ProtoMessage() {}
+
+func (x *CountCampaignsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountCampaignsRequest.ProtoReflect.Descriptor instead.
+func (*CountCampaignsRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CountCampaignsRequest) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+type CountCampaignsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By the name of the campaign.
+	Counts        map[string]*CampaignCounts `protobuf:"bytes,1,rep,name=counts,proto3" json:"counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountCampaignsResponse) Reset() {
+	*x = CountCampaignsResponse{}
+	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountCampaignsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountCampaignsResponse) ProtoMessage() {}
+
+func (x *CountCampaignsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountCampaignsResponse.ProtoReflect.Descriptor instead.
+func (*CountCampaignsResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CountCampaignsResponse) GetCounts() map[string]*CampaignCounts {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
 type SamplePurchasesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -102,7 +191,7 @@ type SamplePurchasesRequest struct {
 
 func (x *SamplePurchasesRequest) Reset() {
 	*x = SamplePurchasesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +203,7 @@ func (x *SamplePurchasesRequest) String() string {
 func (*SamplePurchasesRequest) ProtoMessage() {}
 
 func (x *SamplePurchasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +216,7 @@ func (x *SamplePurchasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SamplePurchasesRequest.ProtoReflect.Descriptor instead.
 func (*SamplePurchasesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SamplePurchasesRequest) GetShard() uint32 {
@@ -147,7 +236,7 @@ type SamplePurchasesResponse struct {
 
 func (x *SamplePurchasesResponse) Reset() {
 	*x = SamplePurchasesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -159,7 +248,7 @@ func (x *SamplePurchasesResponse) String() string {
 func (*SamplePurchasesResponse) ProtoMessage() {}
 
 func (x *SamplePurchasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -172,7 +261,7 @@ func (x *SamplePurchasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SamplePurchasesResponse.ProtoReflect.Descriptor instead.
 func (*SamplePurchasesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SamplePurchasesResponse) GetSample() []byte {
@@ -191,7 +280,7 @@ type GetShardSalesRequest struct {
 
 func (x *GetShardSalesRequest) Reset() {
 	*x = GetShardSalesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -203,7 +292,7 @@ func (x *GetShardSalesRequest) String() string {
 func (*GetShardSalesRequest) ProtoMessage() {}
 
 func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -216,7 +305,7 @@ func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesRequest.ProtoReflect.Descriptor instead.
 func (*GetShardSalesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetShardSalesRequest) GetShard() uint32 {
@@ -238,7 +327,7 @@ type GetShardSalesResponse struct {
 
 func (x *GetShardSalesResponse) Reset() {
 	*x = GetShardSalesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -250,7 +339,7 @@ func (x *GetShardSalesResponse) String() string {
 func (*GetShardSalesResponse) ProtoMessage() {}
 
 func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -263,7 +352,7 @@ func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesResponse.ProtoReflect.Descriptor instead.
 func (*GetShardSalesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetShardSalesResponse) GetDays() []*ShardDaySales {
@@ -294,7 +383,7 @@ type ShardDaySales struct {
 
 func (x *ShardDaySales) Reset() {
 	*x = ShardDaySales{}
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -306,7 +395,7 @@ func (x *ShardDaySales) String() string {
 func (*ShardDaySales) ProtoMessage() {}
 
 func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -319,7 +408,7 @@ func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDaySales.ProtoReflect.Descriptor instead.
 func (*ShardDaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ShardDaySales) GetDay() int32 {
@@ -370,7 +459,7 @@ type GetReportPartRequest struct {
 
 func (x *GetReportPartRequest) Reset() {
 	*x = GetReportPartRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -382,7 +471,7 @@ func (x *GetReportPartRequest) String() string {
 func (*GetReportPartRequest) ProtoMessage() {}
 
 func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -395,7 +484,7 @@ func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReportPartRequest.ProtoReflect.Descriptor instead.
 func (*GetReportPartRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetReportPartRequest) GetReport() string {
@@ -467,7 +556,7 @@ type ReportPart struct {
 
 func (x *ReportPart) Reset() {
 	*x = ReportPart{}
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -479,7 +568,7 @@ func (x *ReportPart) String() string {
 func (*ReportPart) ProtoMessage() {}
 
 func (x *ReportPart) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -492,7 +581,7 @@ func (x *ReportPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPart.ProtoReflect.Descriptor instead.
 func (*ReportPart) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReportPart) GetShards() []uint32 {
@@ -547,7 +636,7 @@ type FindNamesRequest struct {
 
 func (x *FindNamesRequest) Reset() {
 	*x = FindNamesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -559,7 +648,7 @@ func (x *FindNamesRequest) String() string {
 func (*FindNamesRequest) ProtoMessage() {}
 
 func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -572,7 +661,7 @@ func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesRequest.ProtoReflect.Descriptor instead.
 func (*FindNamesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FindNamesRequest) GetNames() []*RuleName {
@@ -601,7 +690,7 @@ type RuleName struct {
 
 func (x *RuleName) Reset() {
 	*x = RuleName{}
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -613,7 +702,7 @@ func (x *RuleName) String() string {
 func (*RuleName) ProtoMessage() {}
 
 func (x *RuleName) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -626,7 +715,7 @@ func (x *RuleName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleName.ProtoReflect.Descriptor instead.
 func (*RuleName) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RuleName) GetKind() string {
@@ -655,7 +744,7 @@ type FindNamesResponse struct {
 
 func (x *FindNamesResponse) Reset() {
 	*x = FindNamesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -667,7 +756,7 @@ func (x *FindNamesResponse) String() string {
 func (*FindNamesResponse) ProtoMessage() {}
 
 func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -680,7 +769,7 @@ func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesResponse.ProtoReflect.Descriptor instead.
 func (*FindNamesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FindNamesResponse) GetShards() []uint32 {
@@ -706,7 +795,7 @@ type ReadTransitionsRequest struct {
 
 func (x *ReadTransitionsRequest) Reset() {
 	*x = ReadTransitionsRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +807,7 @@ func (x *ReadTransitionsRequest) String() string {
 func (*ReadTransitionsRequest) ProtoMessage() {}
 
 func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +820,7 @@ func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTransitionsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTransitionsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadTransitionsRequest) GetAfter() []*TransitionPosition {
@@ -753,7 +842,7 @@ type AwaitRelayRequest struct {
 
 func (x *AwaitRelayRequest) Reset() {
 	*x = AwaitRelayRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -765,7 +854,7 @@ func (x *AwaitRelayRequest) String() string {
 func (*AwaitRelayRequest) ProtoMessage() {}
 
 func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -778,7 +867,7 @@ func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRelayRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AwaitRelayRequest) GetShard() uint32 {
@@ -817,7 +906,7 @@ type AwaitRelayResponse struct {
 
 func (x *AwaitRelayResponse) Reset() {
 	*x = AwaitRelayResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +918,7 @@ func (x *AwaitRelayResponse) String() string {
 func (*AwaitRelayResponse) ProtoMessage() {}
 
 func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +931,7 @@ func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayResponse.ProtoReflect.Descriptor instead.
 func (*AwaitRelayResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AwaitRelayResponse) GetOutcome() string {
@@ -889,7 +978,7 @@ type NoteRejectedRequest struct {
 
 func (x *NoteRejectedRequest) Reset() {
 	*x = NoteRejectedRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +990,7 @@ func (x *NoteRejectedRequest) String() string {
 func (*NoteRejectedRequest) ProtoMessage() {}
 
 func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +1003,7 @@ func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedRequest.ProtoReflect.Descriptor instead.
 func (*NoteRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NoteRejectedRequest) GetEvents() []*RejectedEvent {
@@ -932,7 +1021,7 @@ type NoteRejectedResponse struct {
 
 func (x *NoteRejectedResponse) Reset() {
 	*x = NoteRejectedResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -944,7 +1033,7 @@ func (x *NoteRejectedResponse) String() string {
 func (*NoteRejectedResponse) ProtoMessage() {}
 
 func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -957,7 +1046,7 @@ func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedResponse.ProtoReflect.Descriptor instead.
 func (*NoteRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 type RejectedEvent struct {
@@ -972,7 +1061,7 @@ type RejectedEvent struct {
 
 func (x *RejectedEvent) Reset() {
 	*x = RejectedEvent{}
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1073,7 @@ func (x *RejectedEvent) String() string {
 func (*RejectedEvent) ProtoMessage() {}
 
 func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1086,7 @@ func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedEvent.ProtoReflect.Descriptor instead.
 func (*RejectedEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RejectedEvent) GetCustomerId() string {
@@ -1041,7 +1130,7 @@ type PrepareShardRequest struct {
 
 func (x *PrepareShardRequest) Reset() {
 	*x = PrepareShardRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1142,7 @@ func (x *PrepareShardRequest) String() string {
 func (*PrepareShardRequest) ProtoMessage() {}
 
 func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1155,7 @@ func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardRequest.ProtoReflect.Descriptor instead.
 func (*PrepareShardRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PrepareShardRequest) GetShard() uint32 {
@@ -1098,7 +1187,7 @@ type PrepareShardResponse struct {
 
 func (x *PrepareShardResponse) Reset() {
 	*x = PrepareShardResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1110,7 +1199,7 @@ func (x *PrepareShardResponse) String() string {
 func (*PrepareShardResponse) ProtoMessage() {}
 
 func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1123,7 +1212,7 @@ func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardResponse.ProtoReflect.Descriptor instead.
 func (*PrepareShardResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 type GetLogRulesRequest struct {
@@ -1134,7 +1223,7 @@ type GetLogRulesRequest struct {
 
 func (x *GetLogRulesRequest) Reset() {
 	*x = GetLogRulesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1235,7 @@ func (x *GetLogRulesRequest) String() string {
 func (*GetLogRulesRequest) ProtoMessage() {}
 
 func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1248,7 @@ func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetLogRulesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 // LogRules are the rules of a log at its end.
@@ -1175,7 +1264,7 @@ type LogRules struct {
 
 func (x *LogRules) Reset() {
 	*x = LogRules{}
-	mi := &file_footfall_v1_node_proto_msgTypes[20]
+	mi := &file_footfall_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1187,7 +1276,7 @@ func (x *LogRules) String() string {
 func (*LogRules) ProtoMessage() {}
 
 func (x *LogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[20]
+	mi := &file_footfall_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1200,7 +1289,7 @@ func (x *LogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRules.ProtoReflect.Descriptor instead.
 func (*LogRules) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LogRules) GetRules() *Rules {
@@ -1221,12 +1310,19 @@ var File_footfall_v1_node_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16footfall/v1/node.proto\x12\vfootfall.v1\x1a\x19footfall/v1/control.proto\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb0\x01\n" +
+	"\x16footfall/v1/node.proto\x12\vfootfall.v1\x1a\x1afootfall/v1/campaign.proto\x1a\x19footfall/v1/control.proto\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb0\x01\n" +
 	"\x16SelectCustomersRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x125\n" +
 	"\x04list\x18\x02 \x01(\v2!.footfall.v1.ListCustomersRequestR\x04list\x12\x1a\n" +
 	"\baudience\x18\x03 \x01(\tR\baudience\x12-\n" +
-	"\x05after\x18\x04 \x01(\v2\x17.footfall.v1.ListCursorR\x05after\".\n" +
+	"\x05after\x18\x04 \x01(\v2\x17.footfall.v1.ListCursorR\x05after\"-\n" +
+	"\x15CountCampaignsRequest\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\"\xb9\x01\n" +
+	"\x16CountCampaignsResponse\x12G\n" +
+	"\x06counts\x18\x01 \x03(\v2/.footfall.v1.CountCampaignsResponse.CountsEntryR\x06counts\x1aV\n" +
+	"\vCountsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.footfall.v1.CampaignCountsR\x05value:\x028\x01\".\n" +
 	"\x16SamplePurchasesRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\"1\n" +
 	"\x17SamplePurchasesResponse\x12\x16\n" +
@@ -1305,7 +1401,7 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x12GetLogRulesRequest\"Q\n" +
 	"\bLogRules\x12(\n" +
 	"\x05rules\x18\x01 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12\x1b\n" +
-	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xd8\x06\n" +
+	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xb3\a\n" +
 	"\vNodeService\x12S\n" +
 	"\fNoteRejected\x12 .footfall.v1.NoteRejectedRequest\x1a!.footfall.v1.NoteRejectedResponse\x12E\n" +
 	"\vGetLogRules\x12\x1f.footfall.v1.GetLogRulesRequest\x1a\x15.footfall.v1.LogRules\x12S\n" +
@@ -1314,7 +1410,8 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"AwaitRelay\x12\x1e.footfall.v1.AwaitRelayRequest\x1a\x1f.footfall.v1.AwaitRelayResponse\x12\\\n" +
 	"\x0fReadTransitions\x12#.footfall.v1.ReadTransitionsRequest\x1a$.footfall.v1.ReadTransitionsResponse\x12\\\n" +
 	"\x0fSelectCustomers\x12#.footfall.v1.SelectCustomersRequest\x1a$.footfall.v1.SelectCustomersResponse\x12V\n" +
-	"\rGetShardSales\x12!.footfall.v1.GetShardSalesRequest\x1a\".footfall.v1.GetShardSalesResponse\x12\\\n" +
+	"\rGetShardSales\x12!.footfall.v1.GetShardSalesRequest\x1a\".footfall.v1.GetShardSalesResponse\x12Y\n" +
+	"\x0eCountCampaigns\x12\".footfall.v1.CountCampaignsRequest\x1a#.footfall.v1.CountCampaignsResponse\x12\\\n" +
 	"\x0fSamplePurchases\x12#.footfall.v1.SamplePurchasesRequest\x1a$.footfall.v1.SamplePurchasesResponse\x12K\n" +
 	"\rGetReportPart\x12!.footfall.v1.GetReportPartRequest\x1a\x17.footfall.v1.ReportPart\x12J\n" +
 	"\tFindNames\x12\x1d.footfall.v1.FindNamesRequest\x1a\x1e.footfall.v1.FindNamesResponseB)Z'footfall/messages/footfallv1;footfallv1b\x06proto3"
@@ -1331,75 +1428,83 @@ func file_footfall_v1_node_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_node_proto_rawDescData
 }
 
-var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_footfall_v1_node_proto_goTypes = []any{
 	(*SelectCustomersRequest)(nil),  // 0: footfall.v1.SelectCustomersRequest
-	(*SamplePurchasesRequest)(nil),  // 1: footfall.v1.SamplePurchasesRequest
-	(*SamplePurchasesResponse)(nil), // 2: footfall.v1.SamplePurchasesResponse
-	(*GetShardSalesRequest)(nil),    // 3: footfall.v1.GetShardSalesRequest
-	(*GetShardSalesResponse)(nil),   // 4: footfall.v1.GetShardSalesResponse
-	(*ShardDaySales)(nil),           // 5: footfall.v1.ShardDaySales
-	(*GetReportPartRequest)(nil),    // 6: footfall.v1.GetReportPartRequest
-	(*ReportPart)(nil),              // 7: footfall.v1.ReportPart
-	(*FindNamesRequest)(nil),        // 8: footfall.v1.FindNamesRequest
-	(*RuleName)(nil),                // 9: footfall.v1.RuleName
-	(*FindNamesResponse)(nil),       // 10: footfall.v1.FindNamesResponse
-	(*ReadTransitionsRequest)(nil),  // 11: footfall.v1.ReadTransitionsRequest
-	(*AwaitRelayRequest)(nil),       // 12: footfall.v1.AwaitRelayRequest
-	(*AwaitRelayResponse)(nil),      // 13: footfall.v1.AwaitRelayResponse
-	(*NoteRejectedRequest)(nil),     // 14: footfall.v1.NoteRejectedRequest
-	(*NoteRejectedResponse)(nil),    // 15: footfall.v1.NoteRejectedResponse
-	(*RejectedEvent)(nil),           // 16: footfall.v1.RejectedEvent
-	(*PrepareShardRequest)(nil),     // 17: footfall.v1.PrepareShardRequest
-	(*PrepareShardResponse)(nil),    // 18: footfall.v1.PrepareShardResponse
-	(*GetLogRulesRequest)(nil),      // 19: footfall.v1.GetLogRulesRequest
-	(*LogRules)(nil),                // 20: footfall.v1.LogRules
-	nil,                             // 21: footfall.v1.GetReportPartRequest.ParametersEntry
-	nil,                             // 22: footfall.v1.GetReportPartRequest.InputsEntry
-	(*ListCustomersRequest)(nil),    // 23: footfall.v1.ListCustomersRequest
-	(*ListCursor)(nil),              // 24: footfall.v1.ListCursor
-	(*timestamppb.Timestamp)(nil),   // 25: google.protobuf.Timestamp
-	(*TransitionPosition)(nil),      // 26: footfall.v1.TransitionPosition
-	(*Rules)(nil),                   // 27: footfall.v1.Rules
-	(*ReadTransitionsResponse)(nil), // 28: footfall.v1.ReadTransitionsResponse
-	(*SelectCustomersResponse)(nil), // 29: footfall.v1.SelectCustomersResponse
+	(*CountCampaignsRequest)(nil),   // 1: footfall.v1.CountCampaignsRequest
+	(*CountCampaignsResponse)(nil),  // 2: footfall.v1.CountCampaignsResponse
+	(*SamplePurchasesRequest)(nil),  // 3: footfall.v1.SamplePurchasesRequest
+	(*SamplePurchasesResponse)(nil), // 4: footfall.v1.SamplePurchasesResponse
+	(*GetShardSalesRequest)(nil),    // 5: footfall.v1.GetShardSalesRequest
+	(*GetShardSalesResponse)(nil),   // 6: footfall.v1.GetShardSalesResponse
+	(*ShardDaySales)(nil),           // 7: footfall.v1.ShardDaySales
+	(*GetReportPartRequest)(nil),    // 8: footfall.v1.GetReportPartRequest
+	(*ReportPart)(nil),              // 9: footfall.v1.ReportPart
+	(*FindNamesRequest)(nil),        // 10: footfall.v1.FindNamesRequest
+	(*RuleName)(nil),                // 11: footfall.v1.RuleName
+	(*FindNamesResponse)(nil),       // 12: footfall.v1.FindNamesResponse
+	(*ReadTransitionsRequest)(nil),  // 13: footfall.v1.ReadTransitionsRequest
+	(*AwaitRelayRequest)(nil),       // 14: footfall.v1.AwaitRelayRequest
+	(*AwaitRelayResponse)(nil),      // 15: footfall.v1.AwaitRelayResponse
+	(*NoteRejectedRequest)(nil),     // 16: footfall.v1.NoteRejectedRequest
+	(*NoteRejectedResponse)(nil),    // 17: footfall.v1.NoteRejectedResponse
+	(*RejectedEvent)(nil),           // 18: footfall.v1.RejectedEvent
+	(*PrepareShardRequest)(nil),     // 19: footfall.v1.PrepareShardRequest
+	(*PrepareShardResponse)(nil),    // 20: footfall.v1.PrepareShardResponse
+	(*GetLogRulesRequest)(nil),      // 21: footfall.v1.GetLogRulesRequest
+	(*LogRules)(nil),                // 22: footfall.v1.LogRules
+	nil,                             // 23: footfall.v1.CountCampaignsResponse.CountsEntry
+	nil,                             // 24: footfall.v1.GetReportPartRequest.ParametersEntry
+	nil,                             // 25: footfall.v1.GetReportPartRequest.InputsEntry
+	(*ListCustomersRequest)(nil),    // 26: footfall.v1.ListCustomersRequest
+	(*ListCursor)(nil),              // 27: footfall.v1.ListCursor
+	(*timestamppb.Timestamp)(nil),   // 28: google.protobuf.Timestamp
+	(*TransitionPosition)(nil),      // 29: footfall.v1.TransitionPosition
+	(*Rules)(nil),                   // 30: footfall.v1.Rules
+	(*CampaignCounts)(nil),          // 31: footfall.v1.CampaignCounts
+	(*ReadTransitionsResponse)(nil), // 32: footfall.v1.ReadTransitionsResponse
+	(*SelectCustomersResponse)(nil), // 33: footfall.v1.SelectCustomersResponse
 }
 var file_footfall_v1_node_proto_depIdxs = []int32{
-	23, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
-	24, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
-	5,  // 2: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
-	21, // 3: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
-	22, // 4: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
-	25, // 5: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
-	9,  // 6: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
-	26, // 7: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
-	16, // 8: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
-	27, // 9: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
-	14, // 10: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
-	19, // 11: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
-	17, // 12: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
-	12, // 13: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
-	11, // 14: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
-	0,  // 15: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
-	3,  // 16: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
-	1,  // 17: footfall.v1.NodeService.SamplePurchases:input_type -> footfall.v1.SamplePurchasesRequest
-	6,  // 18: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
-	8,  // 19: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
-	15, // 20: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
-	20, // 21: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
-	18, // 22: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
-	13, // 23: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
-	28, // 24: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
-	29, // 25: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
-	4,  // 26: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
-	2,  // 27: footfall.v1.NodeService.SamplePurchases:output_type -> footfall.v1.SamplePurchasesResponse
-	7,  // 28: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
-	10, // 29: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
-	20, // [20:30] is the sub-list for method output_type
-	10, // [10:20] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	26, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
+	27, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
+	23, // 2: footfall.v1.CountCampaignsResponse.counts:type_name -> footfall.v1.CountCampaignsResponse.CountsEntry
+	7,  // 3: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
+	24, // 4: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
+	25, // 5: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
+	28, // 6: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
+	11, // 7: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
+	29, // 8: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
+	18, // 9: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
+	30, // 10: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
+	31, // 11: footfall.v1.CountCampaignsResponse.CountsEntry.value:type_name -> footfall.v1.CampaignCounts
+	16, // 12: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
+	21, // 13: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
+	19, // 14: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
+	14, // 15: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
+	13, // 16: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
+	0,  // 17: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
+	5,  // 18: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
+	1,  // 19: footfall.v1.NodeService.CountCampaigns:input_type -> footfall.v1.CountCampaignsRequest
+	3,  // 20: footfall.v1.NodeService.SamplePurchases:input_type -> footfall.v1.SamplePurchasesRequest
+	8,  // 21: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
+	10, // 22: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
+	17, // 23: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
+	22, // 24: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
+	20, // 25: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
+	15, // 26: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
+	32, // 27: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
+	33, // 28: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
+	6,  // 29: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
+	2,  // 30: footfall.v1.NodeService.CountCampaigns:output_type -> footfall.v1.CountCampaignsResponse
+	4,  // 31: footfall.v1.NodeService.SamplePurchases:output_type -> footfall.v1.SamplePurchasesResponse
+	9,  // 32: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
+	12, // 33: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
+	23, // [23:34] is the sub-list for method output_type
+	12, // [12:23] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_node_proto_init() }
@@ -1407,6 +1512,7 @@ func file_footfall_v1_node_proto_init() {
 	if File_footfall_v1_node_proto != nil {
 		return
 	}
+	file_footfall_v1_campaign_proto_init()
 	file_footfall_v1_control_proto_init()
 	file_footfall_v1_query_proto_init()
 	file_footfall_v1_transition_proto_init()
@@ -1416,7 +1522,7 @@ func file_footfall_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_node_proto_rawDesc), len(file_footfall_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,7 @@ const (
 	NodeService_ReadTransitions_FullMethodName = "/footfall.v1.NodeService/ReadTransitions"
 	NodeService_SelectCustomers_FullMethodName = "/footfall.v1.NodeService/SelectCustomers"
 	NodeService_GetShardSales_FullMethodName   = "/footfall.v1.NodeService/GetShardSales"
+	NodeService_CountCampaigns_FullMethodName  = "/footfall.v1.NodeService/CountCampaigns"
 	NodeService_SamplePurchases_FullMethodName = "/footfall.v1.NodeService/SamplePurchases"
 	NodeService_GetReportPart_FullMethodName   = "/footfall.v1.NodeService/GetReportPart"
 	NodeService_FindNames_FullMethodName       = "/footfall.v1.NodeService/FindNames"
@@ -54,6 +55,8 @@ type NodeServiceClient interface {
 	SelectCustomers(ctx context.Context, in *SelectCustomersRequest, opts ...grpc.CallOption) (*SelectCustomersResponse, error)
 	// GetShardSales returns the sales of a shard that the called node owns.
 	GetShardSales(ctx context.Context, in *GetShardSalesRequest, opts ...grpc.CallOption) (*GetShardSalesResponse, error)
+	// CountCampaigns counts the customers of all campaigns in a shard that the called node owns.
+	CountCampaigns(ctx context.Context, in *CountCampaignsRequest, opts ...grpc.CallOption) (*CountCampaignsResponse, error)
 	// SamplePurchases returns the purchases of a sample of the customers of a shard that the called
 	// node owns.
 	SamplePurchases(ctx context.Context, in *SamplePurchasesRequest, opts ...grpc.CallOption) (*SamplePurchasesResponse, error)
@@ -141,6 +144,16 @@ func (c *nodeServiceClient) GetShardSales(ctx context.Context, in *GetShardSales
 	return out, nil
 }
 
+func (c *nodeServiceClient) CountCampaigns(ctx context.Context, in *CountCampaignsRequest, opts ...grpc.CallOption) (*CountCampaignsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CountCampaignsResponse)
+	err := c.cc.Invoke(ctx, NodeService_CountCampaigns_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *nodeServiceClient) SamplePurchases(ctx context.Context, in *SamplePurchasesRequest, opts ...grpc.CallOption) (*SamplePurchasesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SamplePurchasesResponse)
@@ -194,6 +207,8 @@ type NodeServiceServer interface {
 	SelectCustomers(context.Context, *SelectCustomersRequest) (*SelectCustomersResponse, error)
 	// GetShardSales returns the sales of a shard that the called node owns.
 	GetShardSales(context.Context, *GetShardSalesRequest) (*GetShardSalesResponse, error)
+	// CountCampaigns counts the customers of all campaigns in a shard that the called node owns.
+	CountCampaigns(context.Context, *CountCampaignsRequest) (*CountCampaignsResponse, error)
 	// SamplePurchases returns the purchases of a sample of the customers of a shard that the called
 	// node owns.
 	SamplePurchases(context.Context, *SamplePurchasesRequest) (*SamplePurchasesResponse, error)
@@ -231,6 +246,9 @@ func (UnimplementedNodeServiceServer) SelectCustomers(context.Context, *SelectCu
 }
 func (UnimplementedNodeServiceServer) GetShardSales(context.Context, *GetShardSalesRequest) (*GetShardSalesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetShardSales not implemented")
+}
+func (UnimplementedNodeServiceServer) CountCampaigns(context.Context, *CountCampaignsRequest) (*CountCampaignsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CountCampaigns not implemented")
 }
 func (UnimplementedNodeServiceServer) SamplePurchases(context.Context, *SamplePurchasesRequest) (*SamplePurchasesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SamplePurchases not implemented")
@@ -388,6 +406,24 @@ func _NodeService_GetShardSales_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _NodeService_CountCampaigns_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CountCampaignsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).CountCampaigns(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_CountCampaigns_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).CountCampaigns(ctx, req.(*CountCampaignsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _NodeService_SamplePurchases_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SamplePurchasesRequest)
 	if err := dec(in); err != nil {
@@ -476,6 +512,10 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetShardSales",
 			Handler:    _NodeService_GetShardSales_Handler,
+		},
+		{
+			MethodName: "CountCampaigns",
+			Handler:    _NodeService_CountCampaigns_Handler,
 		},
 		{
 			MethodName: "SamplePurchases",

@@ -65,7 +65,10 @@ type Transition struct {
 	// Set in an entry that only changes a member's ID: the ID that has just left.
 	PreviousCustomerId string `protobuf:"bytes,16,opt,name=previous_customer_id,json=previousCustomerId,proto3" json:"previous_customer_id,omitempty"`
 	// Set if change is resynced.
-	Resync        *ResyncScope `protobuf:"bytes,17,opt,name=resync,proto3" json:"resync,omitempty"`
+	Resync *ResyncScope `protobuf:"bytes,17,opt,name=resync,proto3" json:"resync,omitempty"`
+	// Set if a campaign sends a treated customer: the campaign's name. change is then entered, and
+	// cause is campaign.
+	Campaign      string `protobuf:"bytes,30,opt,name=campaign,proto3" json:"campaign,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -219,6 +222,13 @@ func (x *Transition) GetResync() *ResyncScope {
 	return nil
 }
 
+func (x *Transition) GetCampaign() string {
+	if x != nil {
+		return x.Campaign
+	}
+	return ""
+}
+
 // ResyncScope says which rows of a receiver's list a resynchronisation has replaced: those with
 // crc32(record_id) mod shards equal to the transition's shard.
 type ResyncScope struct {
@@ -292,7 +302,9 @@ type TransitionRouting struct {
 	Repeat bool `protobuf:"varint,6,opt,name=repeat,proto3" json:"repeat,omitempty"`
 	// If set, the transition was copied back from the warehouse. It changes the membership, and is
 	// neither sent nor written to the warehouse again.
-	Restored      bool `protobuf:"varint,7,opt,name=restored,proto3" json:"restored,omitempty"`
+	Restored bool `protobuf:"varint,7,opt,name=restored,proto3" json:"restored,omitempty"`
+	// The only destination that gets a campaign's transition.
+	Destination   string `protobuf:"bytes,8,opt,name=destination,proto3" json:"destination,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +386,13 @@ func (x *TransitionRouting) GetRestored() bool {
 		return x.Restored
 	}
 	return false
+}
+
+func (x *TransitionRouting) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
 }
 
 type WatchTransitionsResponse struct {
@@ -550,7 +569,7 @@ var File_footfall_v1_transition_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_transition_proto_rawDesc = "" +
 	"\n" +
-	"\x1cfootfall/v1/transition.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x05\n" +
+	"\x1cfootfall/v1/transition.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d\x06\n" +
 	"\n" +
 	"Transition\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
@@ -571,7 +590,8 @@ const file_footfall_v1_transition_proto_rawDesc = "" +
 	"\trecord_id\x18\x0e \x01(\tR\brecordId\x128\n" +
 	"\arouting\x18\x0f \x01(\v2\x1e.footfall.v1.TransitionRoutingR\arouting\x120\n" +
 	"\x14previous_customer_id\x18\x10 \x01(\tR\x12previousCustomerId\x120\n" +
-	"\x06resync\x18\x11 \x01(\v2\x18.footfall.v1.ResyncScopeR\x06resync\x1a9\n" +
+	"\x06resync\x18\x11 \x01(\v2\x18.footfall.v1.ResyncScopeR\x06resync\x12\x1a\n" +
+	"\bcampaign\x18\x1e \x01(\tR\bcampaign\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a8\n" +
@@ -581,7 +601,7 @@ const file_footfall_v1_transition_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"L\n" +
 	"\vResyncScope\x12\x16\n" +
 	"\x06shards\x18\x01 \x01(\rR\x06shards\x12%\n" +
-	"\x0efirst_sequence\x18\x02 \x01(\x04R\rfirstSequence\"\xdb\x01\n" +
+	"\x0efirst_sequence\x18\x02 \x01(\x04R\rfirstSequence\"\xfd\x01\n" +
 	"\x11TransitionRouting\x12\x18\n" +
 	"\aerasure\x18\x01 \x01(\x06R\aerasure\x12'\n" +
 	"\x0fwithout_consent\x18\x02 \x03(\tR\x0ewithoutConsent\x12\x18\n" +
@@ -590,7 +610,8 @@ const file_footfall_v1_transition_proto_rawDesc = "" +
 	"\ventry_cause\x18\x05 \x01(\tR\n" +
 	"entryCause\x12\x16\n" +
 	"\x06repeat\x18\x06 \x01(\bR\x06repeat\x12\x1a\n" +
-	"\brestored\x18\a \x01(\bR\brestored\"o\n" +
+	"\brestored\x18\a \x01(\bR\brestored\x12 \n" +
+	"\vdestination\x18\b \x01(\tR\vdestination\"o\n" +
 	"\x18WatchTransitionsResponse\x127\n" +
 	"\n" +
 	"transition\x18\x01 \x01(\v2\x17.footfall.v1.TransitionR\n" +
