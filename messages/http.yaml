@@ -66,6 +66,8 @@ http:
       get: /v1/names
     - selector: footfall.v1.AudienceService.ListAudienceCustomers
       get: /v1/audiences/{name}/customers
+    - selector: footfall.v1.AudienceService.CompareAudience
+      get: /v1/audiences/{name}/comparison
     - selector: footfall.v1.AudienceService.ListDestinations
       get: /v1/destinations
     - selector: footfall.v1.AudienceService.PauseDestination

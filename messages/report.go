@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/structpb"
 
@@ -64,11 +65,32 @@ func ReportCell(v *structpb.Value) string {
 	return SpreadsheetText(v.GetStringValue())
 }
 
-// SpreadsheetText escapes a cell so that no spreadsheet treats it as a formula, since a shop's
-// visitors can choose their own IDs. Numbers, including phone numbers, are unchanged.
+// SpreadsheetText escapes a cell with apostrophes so that no spreadsheet treats it as a formula,
+// since a shop's visitors can choose their own IDs. That includes the parts after a semicolon, a tab
+// or a line break, where some spreadsheets begin a new cell. Numbers, including phone numbers, are
+// unchanged.
 func SpreadsheetText(cell string) string {
-	if cell != "" && strings.Contains("=@+-", cell[:1]) && strings.Trim(cell, "+-.,()/ 0123456789") != "" {
+	end := strings.IndexAny(cell, ";\t\r\n")
+	switch {
+	case end < 0 && startsFormula(cell) && !isSignedNumber(cell):
 		return "'" + cell
+	case end < 0:
+		return cell
+	case startsFormula(cell) || strings.ContainsAny(cell[:1], "\t\r\n"):
+		return "'" + cell[:end+1] + SpreadsheetText(cell[end+1:])
+	default:
+		return cell[:end+1] + SpreadsheetText(cell[end+1:])
 	}
-	return cell
+}
+
+// startsFormula reports whether a text begins with the sign of a formula, also in full width.
+// Spreadsheets may drop spaces and quotes before it.
+func startsFormula(text string) bool {
+	first, _ := utf8.DecodeRuneInString(strings.TrimLeft(text, ` "`))
+	return strings.ContainsRune("=@+-＝＠＋－", first)
+}
+
+// isSignedNumber reports whether a text is a negative number or an international phone number.
+func isSignedNumber(text string) bool {
+	return text[0] == '-' && strings.Trim(text[1:], ".0123456789") == "" || text[0] == '+' && strings.Trim(text[1:], "-.()/ 0123456789") == ""
 }

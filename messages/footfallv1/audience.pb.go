@@ -761,6 +761,298 @@ func (x *ListAudienceCustomersRequest) GetPage() string {
 	return ""
 }
 
+type CompareAudienceRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareAudienceRequest) Reset() {
+	*x = CompareAudienceRequest{}
+	mi := &file_footfall_v1_audience_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareAudienceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareAudienceRequest) ProtoMessage() {}
+
+func (x *CompareAudienceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_audience_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareAudienceRequest.ProtoReflect.Descriptor instead.
+func (*CompareAudienceRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CompareAudienceRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// AudienceComparison says how the members of an audience differ from the other customers. Shared
+// IDs, and guests who are not members, are left out.
+type AudienceComparison struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of members who were compared.
+	Members uint64 `protobuf:"varint,1,opt,name=members,proto3" json:"members,omitempty"`
+	// The number of other customers who were compared.
+	Others uint64 `protobuf:"varint,2,opt,name=others,proto3" json:"others,omitempty"`
+	// Whether a group is a sample, because it has more than 20,000 customers.
+	Sampled bool `protobuf:"varint,3,opt,name=sampled,proto3" json:"sampled,omitempty"`
+	// Averages, over the customers who have a value.
+	Measures []*ComparedMeasure `protobuf:"bytes,4,rep,name=measures,proto3" json:"measures,omitempty"`
+	// The traits whose shares differ by more than chance explains, the largest difference first.
+	Traits []*ComparedTrait `protobuf:"bytes,5,rep,name=traits,proto3" json:"traits,omitempty"`
+	// Shards whose owner did not answer: their customers are missing.
+	Missing       []uint32 `protobuf:"varint,6,rep,packed,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AudienceComparison) Reset() {
+	*x = AudienceComparison{}
+	mi := &file_footfall_v1_audience_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AudienceComparison) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AudienceComparison) ProtoMessage() {}
+
+func (x *AudienceComparison) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_audience_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AudienceComparison.ProtoReflect.Descriptor instead.
+func (*AudienceComparison) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *AudienceComparison) GetMembers() uint64 {
+	if x != nil {
+		return x.Members
+	}
+	return 0
+}
+
+func (x *AudienceComparison) GetOthers() uint64 {
+	if x != nil {
+		return x.Others
+	}
+	return 0
+}
+
+func (x *AudienceComparison) GetSampled() bool {
+	if x != nil {
+		return x.Sampled
+	}
+	return false
+}
+
+func (x *AudienceComparison) GetMeasures() []*ComparedMeasure {
+	if x != nil {
+		return x.Measures
+	}
+	return nil
+}
+
+func (x *AudienceComparison) GetTraits() []*ComparedTrait {
+	if x != nil {
+		return x.Traits
+	}
+	return nil
+}
+
+func (x *AudienceComparison) GetMissing() []uint32 {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+// ComparedMeasure has the averages of a number.
+type ComparedMeasure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the measure, for people.
+	Title string `protobuf:"bytes,1,opt,name=title,proto3" json:"title,omitempty"`
+	// The expression that was averaged.
+	Expression string `protobuf:"bytes,2,opt,name=expression,proto3" json:"expression,omitempty"`
+	// As in ListColumn.
+	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
+	// The average of the members.
+	Members float64 `protobuf:"fixed64,4,opt,name=members,proto3" json:"members,omitempty"`
+	// The average of the other customers.
+	Others        float64 `protobuf:"fixed64,5,opt,name=others,proto3" json:"others,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ComparedMeasure) Reset() {
+	*x = ComparedMeasure{}
+	mi := &file_footfall_v1_audience_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ComparedMeasure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ComparedMeasure) ProtoMessage() {}
+
+func (x *ComparedMeasure) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_audience_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ComparedMeasure.ProtoReflect.Descriptor instead.
+func (*ComparedMeasure) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ComparedMeasure) GetTitle() string {
+	if x != nil {
+		return x.Title
+	}
+	return ""
+}
+
+func (x *ComparedMeasure) GetExpression() string {
+	if x != nil {
+		return x.Expression
+	}
+	return ""
+}
+
+func (x *ComparedMeasure) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *ComparedMeasure) GetMembers() float64 {
+	if x != nil {
+		return x.Members
+	}
+	return 0
+}
+
+func (x *ComparedMeasure) GetOthers() float64 {
+	if x != nil {
+		return x.Others
+	}
+	return 0
+}
+
+// ComparedTrait has the shares of customers who have a trait.
+type ComparedTrait struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// department, category, brand, store or channel of any order; segment; consent; or
+	// attributes.NAME.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The name of the department, the purpose of the consent, the value of the attribute, and so on.
+	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// The share of the members, from 0 to 1.
+	Members float64 `protobuf:"fixed64,3,opt,name=members,proto3" json:"members,omitempty"`
+	// The share of the other customers, from 0 to 1.
+	Others        float64 `protobuf:"fixed64,4,opt,name=others,proto3" json:"others,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ComparedTrait) Reset() {
+	*x = ComparedTrait{}
+	mi := &file_footfall_v1_audience_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ComparedTrait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ComparedTrait) ProtoMessage() {}
+
+func (x *ComparedTrait) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_audience_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ComparedTrait.ProtoReflect.Descriptor instead.
+func (*ComparedTrait) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ComparedTrait) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *ComparedTrait) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *ComparedTrait) GetMembers() float64 {
+	if x != nil {
+		return x.Members
+	}
+	return 0
+}
+
+func (x *ComparedTrait) GetOthers() float64 {
+	if x != nil {
+		return x.Others
+	}
+	return 0
+}
+
 type WatchTransitionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Continue after this position of a response; empty means from now on.
@@ -773,7 +1065,7 @@ type WatchTransitionsRequest struct {
 
 func (x *WatchTransitionsRequest) Reset() {
 	*x = WatchTransitionsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[10]
+	mi := &file_footfall_v1_audience_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -785,7 +1077,7 @@ func (x *WatchTransitionsRequest) String() string {
 func (*WatchTransitionsRequest) ProtoMessage() {}
 
 func (x *WatchTransitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[10]
+	mi := &file_footfall_v1_audience_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -798,7 +1090,7 @@ func (x *WatchTransitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTransitionsRequest.ProtoReflect.Descriptor instead.
 func (*WatchTransitionsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchTransitionsRequest) GetAfter() string {
@@ -857,7 +1149,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[11]
+	mi := &file_footfall_v1_audience_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +1161,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[11]
+	mi := &file_footfall_v1_audience_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +1174,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Destination) GetName() string {
@@ -1005,7 +1297,7 @@ type ListDestinationsRequest struct {
 
 func (x *ListDestinationsRequest) Reset() {
 	*x = ListDestinationsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[12]
+	mi := &file_footfall_v1_audience_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1017,7 +1309,7 @@ func (x *ListDestinationsRequest) String() string {
 func (*ListDestinationsRequest) ProtoMessage() {}
 
 func (x *ListDestinationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[12]
+	mi := &file_footfall_v1_audience_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1030,7 +1322,7 @@ func (x *ListDestinationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDestinationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDestinationsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{16}
 }
 
 // ListDestinationsResponse has the status of all destinations.
@@ -1044,7 +1336,7 @@ type ListDestinationsResponse struct {
 
 func (x *ListDestinationsResponse) Reset() {
 	*x = ListDestinationsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[13]
+	mi := &file_footfall_v1_audience_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1056,7 +1348,7 @@ func (x *ListDestinationsResponse) String() string {
 func (*ListDestinationsResponse) ProtoMessage() {}
 
 func (x *ListDestinationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[13]
+	mi := &file_footfall_v1_audience_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1069,7 +1361,7 @@ func (x *ListDestinationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDestinationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDestinationsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListDestinationsResponse) GetDestinations() []*Destination {
@@ -1088,7 +1380,7 @@ type PauseDestinationRequest struct {
 
 func (x *PauseDestinationRequest) Reset() {
 	*x = PauseDestinationRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[14]
+	mi := &file_footfall_v1_audience_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1392,7 @@ func (x *PauseDestinationRequest) String() string {
 func (*PauseDestinationRequest) ProtoMessage() {}
 
 func (x *PauseDestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[14]
+	mi := &file_footfall_v1_audience_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1405,7 @@ func (x *PauseDestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDestinationRequest.ProtoReflect.Descriptor instead.
 func (*PauseDestinationRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PauseDestinationRequest) GetName() string {
@@ -1132,7 +1424,7 @@ type ResumeDestinationRequest struct {
 
 func (x *ResumeDestinationRequest) Reset() {
 	*x = ResumeDestinationRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[15]
+	mi := &file_footfall_v1_audience_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1436,7 @@ func (x *ResumeDestinationRequest) String() string {
 func (*ResumeDestinationRequest) ProtoMessage() {}
 
 func (x *ResumeDestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[15]
+	mi := &file_footfall_v1_audience_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1449,7 @@ func (x *ResumeDestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeDestinationRequest.ProtoReflect.Descriptor instead.
 func (*ResumeDestinationRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ResumeDestinationRequest) GetName() string {
@@ -1179,7 +1471,7 @@ type ReplayDestinationRequest struct {
 
 func (x *ReplayDestinationRequest) Reset() {
 	*x = ReplayDestinationRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[16]
+	mi := &file_footfall_v1_audience_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1483,7 @@ func (x *ReplayDestinationRequest) String() string {
 func (*ReplayDestinationRequest) ProtoMessage() {}
 
 func (x *ReplayDestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[16]
+	mi := &file_footfall_v1_audience_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1496,7 @@ func (x *ReplayDestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDestinationRequest.ProtoReflect.Descriptor instead.
 func (*ReplayDestinationRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReplayDestinationRequest) GetName() string {
@@ -1232,7 +1524,7 @@ type ListFailedCallsRequest struct {
 
 func (x *ListFailedCallsRequest) Reset() {
 	*x = ListFailedCallsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[17]
+	mi := &file_footfall_v1_audience_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1244,7 +1536,7 @@ func (x *ListFailedCallsRequest) String() string {
 func (*ListFailedCallsRequest) ProtoMessage() {}
 
 func (x *ListFailedCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[17]
+	mi := &file_footfall_v1_audience_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1257,7 +1549,7 @@ func (x *ListFailedCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailedCallsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailedCallsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListFailedCallsRequest) GetName() string {
@@ -1289,7 +1581,7 @@ type ListFailedCallsResponse struct {
 
 func (x *ListFailedCallsResponse) Reset() {
 	*x = ListFailedCallsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[18]
+	mi := &file_footfall_v1_audience_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1593,7 @@ func (x *ListFailedCallsResponse) String() string {
 func (*ListFailedCallsResponse) ProtoMessage() {}
 
 func (x *ListFailedCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[18]
+	mi := &file_footfall_v1_audience_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1606,7 @@ func (x *ListFailedCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailedCallsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailedCallsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListFailedCallsResponse) GetCalls() []*FailedCall {
@@ -1355,7 +1647,7 @@ type FailedCall struct {
 
 func (x *FailedCall) Reset() {
 	*x = FailedCall{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[19]
+	mi := &file_footfall_v1_audience_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1367,7 +1659,7 @@ func (x *FailedCall) String() string {
 func (*FailedCall) ProtoMessage() {}
 
 func (x *FailedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[19]
+	mi := &file_footfall_v1_audience_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1380,7 +1672,7 @@ func (x *FailedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedCall.ProtoReflect.Descriptor instead.
 func (*FailedCall) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FailedCall) GetTransition() *Transition {
@@ -1423,7 +1715,7 @@ type RetryFailedCallsRequest struct {
 
 func (x *RetryFailedCallsRequest) Reset() {
 	*x = RetryFailedCallsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[20]
+	mi := &file_footfall_v1_audience_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1727,7 @@ func (x *RetryFailedCallsRequest) String() string {
 func (*RetryFailedCallsRequest) ProtoMessage() {}
 
 func (x *RetryFailedCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[20]
+	mi := &file_footfall_v1_audience_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1740,7 @@ func (x *RetryFailedCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryFailedCallsRequest.ProtoReflect.Descriptor instead.
 func (*RetryFailedCallsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RetryFailedCallsRequest) GetName() string {
@@ -1478,7 +1770,7 @@ type RetryFailedCallsResponse struct {
 
 func (x *RetryFailedCallsResponse) Reset() {
 	*x = RetryFailedCallsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[21]
+	mi := &file_footfall_v1_audience_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1782,7 @@ func (x *RetryFailedCallsResponse) String() string {
 func (*RetryFailedCallsResponse) ProtoMessage() {}
 
 func (x *RetryFailedCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[21]
+	mi := &file_footfall_v1_audience_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1795,7 @@ func (x *RetryFailedCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryFailedCallsResponse.ProtoReflect.Descriptor instead.
 func (*RetryFailedCallsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RetryFailedCallsResponse) GetRetried() uint64 {
@@ -1583,7 +1875,29 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\tR\x05order\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x12\n" +
-	"\x04page\x18\x04 \x01(\tR\x04page\"M\n" +
+	"\x04page\x18\x04 \x01(\tR\x04page\",\n" +
+	"\x16CompareAudienceRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xe8\x01\n" +
+	"\x12AudienceComparison\x12\x18\n" +
+	"\amembers\x18\x01 \x01(\x04R\amembers\x12\x16\n" +
+	"\x06others\x18\x02 \x01(\x04R\x06others\x12\x18\n" +
+	"\asampled\x18\x03 \x01(\bR\asampled\x128\n" +
+	"\bmeasures\x18\x04 \x03(\v2\x1c.footfall.v1.ComparedMeasureR\bmeasures\x122\n" +
+	"\x06traits\x18\x05 \x03(\v2\x1a.footfall.v1.ComparedTraitR\x06traits\x12\x18\n" +
+	"\amissing\x18\x06 \x03(\rR\amissing\"\x8d\x01\n" +
+	"\x0fComparedMeasure\x12\x14\n" +
+	"\x05title\x18\x01 \x01(\tR\x05title\x12\x1e\n" +
+	"\n" +
+	"expression\x18\x02 \x01(\tR\n" +
+	"expression\x12\x12\n" +
+	"\x04type\x18\x03 \x01(\tR\x04type\x12\x18\n" +
+	"\amembers\x18\x04 \x01(\x01R\amembers\x12\x16\n" +
+	"\x06others\x18\x05 \x01(\x01R\x06others\"k\n" +
+	"\rComparedTrait\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\x12\x18\n" +
+	"\amembers\x18\x03 \x01(\x01R\amembers\x12\x16\n" +
+	"\x06others\x18\x04 \x01(\x01R\x06others\"M\n" +
 	"\x17WatchTransitionsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\tR\x05after\x12\x1c\n" +
 	"\taudiences\x18\x02 \x03(\tR\taudiences\"\x94\x04\n" +
@@ -1641,8 +1955,7 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\"N\n" +
 	"\x18RetryFailedCallsResponse\x12\x18\n" +
 	"\aretried\x18\x01 \x01(\x04R\aretried\x12\x18\n" +
-	"\amissing\x18\x02 \x03(\rR\amissing2\xb2\n" +
-	"\n" +
+	"\amissing\x18\x02 \x03(\rR\amissing2\x8b\v\n" +
 	"\x0fAudienceService\x12V\n" +
 	"\rListAudiences\x12!.footfall.v1.ListAudiencesRequest\x1a\".footfall.v1.ListAudiencesResponse\x12E\n" +
 	"\vGetAudience\x12\x1f.footfall.v1.GetAudienceRequest\x1a\x15.footfall.v1.Audience\x12G\n" +
@@ -1651,7 +1964,8 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\fTestAudience\x12 .footfall.v1.TestAudienceRequest\x1a!.footfall.v1.TestAudienceResponse\x12P\n" +
 	"\vConvertRule\x12\x1f.footfall.v1.ConvertRuleRequest\x1a .footfall.v1.ConvertRuleResponse\x12J\n" +
 	"\tListNames\x12\x1d.footfall.v1.ListNamesRequest\x1a\x1e.footfall.v1.ListNamesResponse\x12f\n" +
-	"\x15ListAudienceCustomers\x12).footfall.v1.ListAudienceCustomersRequest\x1a\".footfall.v1.ListCustomersResponse\x12a\n" +
+	"\x15ListAudienceCustomers\x12).footfall.v1.ListAudienceCustomersRequest\x1a\".footfall.v1.ListCustomersResponse\x12W\n" +
+	"\x0fCompareAudience\x12#.footfall.v1.CompareAudienceRequest\x1a\x1f.footfall.v1.AudienceComparison\x12a\n" +
 	"\x10WatchTransitions\x12$.footfall.v1.WatchTransitionsRequest\x1a%.footfall.v1.WatchTransitionsResponse0\x01\x12_\n" +
 	"\x10ListDestinations\x12$.footfall.v1.ListDestinationsRequest\x1a%.footfall.v1.ListDestinationsResponse\x12R\n" +
 	"\x10PauseDestination\x12$.footfall.v1.PauseDestinationRequest\x1a\x18.footfall.v1.Destination\x12T\n" +
@@ -1672,7 +1986,7 @@ func file_footfall_v1_audience_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_audience_proto_rawDescData
 }
 
-var file_footfall_v1_audience_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_footfall_v1_audience_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_footfall_v1_audience_proto_goTypes = []any{
 	(*Audience)(nil),                     // 0: footfall.v1.Audience
 	(*ListAudiencesRequest)(nil),         // 1: footfall.v1.ListAudiencesRequest
@@ -1684,74 +1998,82 @@ var file_footfall_v1_audience_proto_goTypes = []any{
 	(*TestAudienceRequest)(nil),          // 7: footfall.v1.TestAudienceRequest
 	(*TestAudienceResponse)(nil),         // 8: footfall.v1.TestAudienceResponse
 	(*ListAudienceCustomersRequest)(nil), // 9: footfall.v1.ListAudienceCustomersRequest
-	(*WatchTransitionsRequest)(nil),      // 10: footfall.v1.WatchTransitionsRequest
-	(*Destination)(nil),                  // 11: footfall.v1.Destination
-	(*ListDestinationsRequest)(nil),      // 12: footfall.v1.ListDestinationsRequest
-	(*ListDestinationsResponse)(nil),     // 13: footfall.v1.ListDestinationsResponse
-	(*PauseDestinationRequest)(nil),      // 14: footfall.v1.PauseDestinationRequest
-	(*ResumeDestinationRequest)(nil),     // 15: footfall.v1.ResumeDestinationRequest
-	(*ReplayDestinationRequest)(nil),     // 16: footfall.v1.ReplayDestinationRequest
-	(*ListFailedCallsRequest)(nil),       // 17: footfall.v1.ListFailedCallsRequest
-	(*ListFailedCallsResponse)(nil),      // 18: footfall.v1.ListFailedCallsResponse
-	(*FailedCall)(nil),                   // 19: footfall.v1.FailedCall
-	(*RetryFailedCallsRequest)(nil),      // 20: footfall.v1.RetryFailedCallsRequest
-	(*RetryFailedCallsResponse)(nil),     // 21: footfall.v1.RetryFailedCallsResponse
-	nil,                                  // 22: footfall.v1.Destination.SuppressedEntry
-	(*timestamppb.Timestamp)(nil),        // 23: google.protobuf.Timestamp
-	(*ListedCustomer)(nil),               // 24: footfall.v1.ListedCustomer
-	(*Transition)(nil),                   // 25: footfall.v1.Transition
-	(*ConvertRuleRequest)(nil),           // 26: footfall.v1.ConvertRuleRequest
-	(*ListNamesRequest)(nil),             // 27: footfall.v1.ListNamesRequest
-	(*ConvertRuleResponse)(nil),          // 28: footfall.v1.ConvertRuleResponse
-	(*ListNamesResponse)(nil),            // 29: footfall.v1.ListNamesResponse
-	(*ListCustomersResponse)(nil),        // 30: footfall.v1.ListCustomersResponse
-	(*WatchTransitionsResponse)(nil),     // 31: footfall.v1.WatchTransitionsResponse
+	(*CompareAudienceRequest)(nil),       // 10: footfall.v1.CompareAudienceRequest
+	(*AudienceComparison)(nil),           // 11: footfall.v1.AudienceComparison
+	(*ComparedMeasure)(nil),              // 12: footfall.v1.ComparedMeasure
+	(*ComparedTrait)(nil),                // 13: footfall.v1.ComparedTrait
+	(*WatchTransitionsRequest)(nil),      // 14: footfall.v1.WatchTransitionsRequest
+	(*Destination)(nil),                  // 15: footfall.v1.Destination
+	(*ListDestinationsRequest)(nil),      // 16: footfall.v1.ListDestinationsRequest
+	(*ListDestinationsResponse)(nil),     // 17: footfall.v1.ListDestinationsResponse
+	(*PauseDestinationRequest)(nil),      // 18: footfall.v1.PauseDestinationRequest
+	(*ResumeDestinationRequest)(nil),     // 19: footfall.v1.ResumeDestinationRequest
+	(*ReplayDestinationRequest)(nil),     // 20: footfall.v1.ReplayDestinationRequest
+	(*ListFailedCallsRequest)(nil),       // 21: footfall.v1.ListFailedCallsRequest
+	(*ListFailedCallsResponse)(nil),      // 22: footfall.v1.ListFailedCallsResponse
+	(*FailedCall)(nil),                   // 23: footfall.v1.FailedCall
+	(*RetryFailedCallsRequest)(nil),      // 24: footfall.v1.RetryFailedCallsRequest
+	(*RetryFailedCallsResponse)(nil),     // 25: footfall.v1.RetryFailedCallsResponse
+	nil,                                  // 26: footfall.v1.Destination.SuppressedEntry
+	(*timestamppb.Timestamp)(nil),        // 27: google.protobuf.Timestamp
+	(*ListedCustomer)(nil),               // 28: footfall.v1.ListedCustomer
+	(*Transition)(nil),                   // 29: footfall.v1.Transition
+	(*ConvertRuleRequest)(nil),           // 30: footfall.v1.ConvertRuleRequest
+	(*ListNamesRequest)(nil),             // 31: footfall.v1.ListNamesRequest
+	(*ConvertRuleResponse)(nil),          // 32: footfall.v1.ConvertRuleResponse
+	(*ListNamesResponse)(nil),            // 33: footfall.v1.ListNamesResponse
+	(*ListCustomersResponse)(nil),        // 34: footfall.v1.ListCustomersResponse
+	(*WatchTransitionsResponse)(nil),     // 35: footfall.v1.WatchTransitionsResponse
 }
 var file_footfall_v1_audience_proto_depIdxs = []int32{
-	23, // 0: footfall.v1.Audience.changed:type_name -> google.protobuf.Timestamp
+	27, // 0: footfall.v1.Audience.changed:type_name -> google.protobuf.Timestamp
 	0,  // 1: footfall.v1.ListAudiencesResponse.audiences:type_name -> footfall.v1.Audience
-	24, // 2: footfall.v1.TestAudienceResponse.examples:type_name -> footfall.v1.ListedCustomer
-	22, // 3: footfall.v1.Destination.suppressed:type_name -> footfall.v1.Destination.SuppressedEntry
-	11, // 4: footfall.v1.ListDestinationsResponse.destinations:type_name -> footfall.v1.Destination
-	23, // 5: footfall.v1.ReplayDestinationRequest.since:type_name -> google.protobuf.Timestamp
-	19, // 6: footfall.v1.ListFailedCallsResponse.calls:type_name -> footfall.v1.FailedCall
-	25, // 7: footfall.v1.FailedCall.transition:type_name -> footfall.v1.Transition
-	23, // 8: footfall.v1.FailedCall.time:type_name -> google.protobuf.Timestamp
-	1,  // 9: footfall.v1.AudienceService.ListAudiences:input_type -> footfall.v1.ListAudiencesRequest
-	3,  // 10: footfall.v1.AudienceService.GetAudience:input_type -> footfall.v1.GetAudienceRequest
-	4,  // 11: footfall.v1.AudienceService.SaveAudience:input_type -> footfall.v1.SaveAudienceRequest
-	5,  // 12: footfall.v1.AudienceService.DeleteAudience:input_type -> footfall.v1.DeleteAudienceRequest
-	7,  // 13: footfall.v1.AudienceService.TestAudience:input_type -> footfall.v1.TestAudienceRequest
-	26, // 14: footfall.v1.AudienceService.ConvertRule:input_type -> footfall.v1.ConvertRuleRequest
-	27, // 15: footfall.v1.AudienceService.ListNames:input_type -> footfall.v1.ListNamesRequest
-	9,  // 16: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
-	10, // 17: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
-	12, // 18: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
-	14, // 19: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
-	15, // 20: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
-	16, // 21: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
-	17, // 22: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
-	20, // 23: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
-	2,  // 24: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
-	0,  // 25: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
-	0,  // 26: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
-	6,  // 27: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
-	8,  // 28: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
-	28, // 29: footfall.v1.AudienceService.ConvertRule:output_type -> footfall.v1.ConvertRuleResponse
-	29, // 30: footfall.v1.AudienceService.ListNames:output_type -> footfall.v1.ListNamesResponse
-	30, // 31: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
-	31, // 32: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
-	13, // 33: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
-	11, // 34: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
-	11, // 35: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
-	11, // 36: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
-	18, // 37: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
-	21, // 38: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
-	24, // [24:39] is the sub-list for method output_type
-	9,  // [9:24] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	28, // 2: footfall.v1.TestAudienceResponse.examples:type_name -> footfall.v1.ListedCustomer
+	12, // 3: footfall.v1.AudienceComparison.measures:type_name -> footfall.v1.ComparedMeasure
+	13, // 4: footfall.v1.AudienceComparison.traits:type_name -> footfall.v1.ComparedTrait
+	26, // 5: footfall.v1.Destination.suppressed:type_name -> footfall.v1.Destination.SuppressedEntry
+	15, // 6: footfall.v1.ListDestinationsResponse.destinations:type_name -> footfall.v1.Destination
+	27, // 7: footfall.v1.ReplayDestinationRequest.since:type_name -> google.protobuf.Timestamp
+	23, // 8: footfall.v1.ListFailedCallsResponse.calls:type_name -> footfall.v1.FailedCall
+	29, // 9: footfall.v1.FailedCall.transition:type_name -> footfall.v1.Transition
+	27, // 10: footfall.v1.FailedCall.time:type_name -> google.protobuf.Timestamp
+	1,  // 11: footfall.v1.AudienceService.ListAudiences:input_type -> footfall.v1.ListAudiencesRequest
+	3,  // 12: footfall.v1.AudienceService.GetAudience:input_type -> footfall.v1.GetAudienceRequest
+	4,  // 13: footfall.v1.AudienceService.SaveAudience:input_type -> footfall.v1.SaveAudienceRequest
+	5,  // 14: footfall.v1.AudienceService.DeleteAudience:input_type -> footfall.v1.DeleteAudienceRequest
+	7,  // 15: footfall.v1.AudienceService.TestAudience:input_type -> footfall.v1.TestAudienceRequest
+	30, // 16: footfall.v1.AudienceService.ConvertRule:input_type -> footfall.v1.ConvertRuleRequest
+	31, // 17: footfall.v1.AudienceService.ListNames:input_type -> footfall.v1.ListNamesRequest
+	9,  // 18: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
+	10, // 19: footfall.v1.AudienceService.CompareAudience:input_type -> footfall.v1.CompareAudienceRequest
+	14, // 20: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
+	16, // 21: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
+	18, // 22: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
+	19, // 23: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
+	20, // 24: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
+	21, // 25: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
+	24, // 26: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
+	2,  // 27: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
+	0,  // 28: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
+	0,  // 29: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
+	6,  // 30: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
+	8,  // 31: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
+	32, // 32: footfall.v1.AudienceService.ConvertRule:output_type -> footfall.v1.ConvertRuleResponse
+	33, // 33: footfall.v1.AudienceService.ListNames:output_type -> footfall.v1.ListNamesResponse
+	34, // 34: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
+	11, // 35: footfall.v1.AudienceService.CompareAudience:output_type -> footfall.v1.AudienceComparison
+	35, // 36: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
+	17, // 37: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
+	15, // 38: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
+	15, // 39: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
+	15, // 40: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
+	22, // 41: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
+	25, // 42: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
+	27, // [27:43] is the sub-list for method output_type
+	11, // [11:27] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_audience_proto_init() }
@@ -1769,7 +2091,7 @@ func file_footfall_v1_audience_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_audience_proto_rawDesc), len(file_footfall_v1_audience_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

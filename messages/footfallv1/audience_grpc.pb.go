@@ -27,6 +27,7 @@ const (
 	AudienceService_ConvertRule_FullMethodName           = "/footfall.v1.AudienceService/ConvertRule"
 	AudienceService_ListNames_FullMethodName             = "/footfall.v1.AudienceService/ListNames"
 	AudienceService_ListAudienceCustomers_FullMethodName = "/footfall.v1.AudienceService/ListAudienceCustomers"
+	AudienceService_CompareAudience_FullMethodName       = "/footfall.v1.AudienceService/CompareAudience"
 	AudienceService_WatchTransitions_FullMethodName      = "/footfall.v1.AudienceService/WatchTransitions"
 	AudienceService_ListDestinations_FullMethodName      = "/footfall.v1.AudienceService/ListDestinations"
 	AudienceService_PauseDestination_FullMethodName      = "/footfall.v1.AudienceService/PauseDestination"
@@ -58,6 +59,8 @@ type AudienceServiceClient interface {
 	ListNames(ctx context.Context, in *ListNamesRequest, opts ...grpc.CallOption) (*ListNamesResponse, error)
 	// ListAudienceCustomers lists the members of an audience.
 	ListAudienceCustomers(ctx context.Context, in *ListAudienceCustomersRequest, opts ...grpc.CallOption) (*ListCustomersResponse, error)
+	// CompareAudience says how the members of an audience differ from the other customers.
+	CompareAudience(ctx context.Context, in *CompareAudienceRequest, opts ...grpc.CallOption) (*AudienceComparison, error)
 	// WatchTransitions sends every transition, in order for each customer.
 	WatchTransitions(ctx context.Context, in *WatchTransitionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchTransitionsResponse], error)
 	// ListDestinations returns the state and lag of each destination.
@@ -156,6 +159,16 @@ func (c *audienceServiceClient) ListAudienceCustomers(ctx context.Context, in *L
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListCustomersResponse)
 	err := c.cc.Invoke(ctx, AudienceService_ListAudienceCustomers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *audienceServiceClient) CompareAudience(ctx context.Context, in *CompareAudienceRequest, opts ...grpc.CallOption) (*AudienceComparison, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AudienceComparison)
+	err := c.cc.Invoke(ctx, AudienceService_CompareAudience_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -263,6 +276,8 @@ type AudienceServiceServer interface {
 	ListNames(context.Context, *ListNamesRequest) (*ListNamesResponse, error)
 	// ListAudienceCustomers lists the members of an audience.
 	ListAudienceCustomers(context.Context, *ListAudienceCustomersRequest) (*ListCustomersResponse, error)
+	// CompareAudience says how the members of an audience differ from the other customers.
+	CompareAudience(context.Context, *CompareAudienceRequest) (*AudienceComparison, error)
 	// WatchTransitions sends every transition, in order for each customer.
 	WatchTransitions(*WatchTransitionsRequest, grpc.ServerStreamingServer[WatchTransitionsResponse]) error
 	// ListDestinations returns the state and lag of each destination.
@@ -310,6 +325,9 @@ func (UnimplementedAudienceServiceServer) ListNames(context.Context, *ListNamesR
 }
 func (UnimplementedAudienceServiceServer) ListAudienceCustomers(context.Context, *ListAudienceCustomersRequest) (*ListCustomersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListAudienceCustomers not implemented")
+}
+func (UnimplementedAudienceServiceServer) CompareAudience(context.Context, *CompareAudienceRequest) (*AudienceComparison, error) {
+	return nil, status.Error(codes.Unimplemented, "method CompareAudience not implemented")
 }
 func (UnimplementedAudienceServiceServer) WatchTransitions(*WatchTransitionsRequest, grpc.ServerStreamingServer[WatchTransitionsResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchTransitions not implemented")
@@ -497,6 +515,24 @@ func _AudienceService_ListAudienceCustomers_Handler(srv interface{}, ctx context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AudienceService_CompareAudience_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CompareAudienceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AudienceServiceServer).CompareAudience(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AudienceService_CompareAudience_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AudienceServiceServer).CompareAudience(ctx, req.(*CompareAudienceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AudienceService_WatchTransitions_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(WatchTransitionsRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -654,6 +690,10 @@ var AudienceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListAudienceCustomers",
 			Handler:    _AudienceService_ListAudienceCustomers_Handler,
+		},
+		{
+			MethodName: "CompareAudience",
+			Handler:    _AudienceService_CompareAudience_Handler,
 		},
 		{
 			MethodName: "ListDestinations",

@@ -182,6 +182,339 @@ func (x *CountCampaignsResponse) GetCounts() map[string]*CampaignCounts {
 	return nil
 }
 
+type ExportShardRequest struct {
+	state  protoimpl.MessageState  `protogen:"open.v1"`
+	Shard  uint32                  `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Export *ExportCustomersRequest `protobuf:"bytes,2,opt,name=export,proto3" json:"export,omitempty"`
+	// The names of the columns, as the caller wrote them.
+	Names         []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportShardRequest) Reset() {
+	*x = ExportShardRequest{}
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportShardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportShardRequest) ProtoMessage() {}
+
+func (x *ExportShardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportShardRequest.ProtoReflect.Descriptor instead.
+func (*ExportShardRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ExportShardRequest) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *ExportShardRequest) GetExport() *ExportCustomersRequest {
+	if x != nil {
+		return x.Export
+	}
+	return nil
+}
+
+func (x *ExportShardRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+type ExportShardResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if the rows begin again: those of earlier responses are void.
+	Restart bool `protobuf:"varint,1,opt,name=restart,proto3" json:"restart,omitempty"`
+	// Rows in no order, as lines of the file, and their sort keys.
+	Rows [][]byte `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
+	Keys [][]byte `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
+	// As in ExportCustomersResponse.
+	FragileText   string `protobuf:"bytes,4,opt,name=fragile_text,json=fragileText,proto3" json:"fragile_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportShardResponse) Reset() {
+	*x = ExportShardResponse{}
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportShardResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportShardResponse) ProtoMessage() {}
+
+func (x *ExportShardResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportShardResponse.ProtoReflect.Descriptor instead.
+func (*ExportShardResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ExportShardResponse) GetRestart() bool {
+	if x != nil {
+		return x.Restart
+	}
+	return false
+}
+
+func (x *ExportShardResponse) GetRows() [][]byte {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *ExportShardResponse) GetKeys() [][]byte {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *ExportShardResponse) GetFragileText() string {
+	if x != nil {
+		return x.FragileText
+	}
+	return ""
+}
+
+type ProfileShardRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Shard    uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Audience string                 `protobuf:"bytes,2,opt,name=audience,proto3" json:"audience,omitempty"`
+	// The sample has one in this many members, and one in this many other customers.
+	MemberStep    uint64 `protobuf:"varint,3,opt,name=member_step,json=memberStep,proto3" json:"member_step,omitempty"`
+	OtherStep     uint64 `protobuf:"varint,4,opt,name=other_step,json=otherStep,proto3" json:"other_step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProfileShardRequest) Reset() {
+	*x = ProfileShardRequest{}
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProfileShardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProfileShardRequest) ProtoMessage() {}
+
+func (x *ProfileShardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProfileShardRequest.ProtoReflect.Descriptor instead.
+func (*ProfileShardRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ProfileShardRequest) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *ProfileShardRequest) GetAudience() string {
+	if x != nil {
+		return x.Audience
+	}
+	return ""
+}
+
+func (x *ProfileShardRequest) GetMemberStep() uint64 {
+	if x != nil {
+		return x.MemberStep
+	}
+	return 0
+}
+
+func (x *ProfileShardRequest) GetOtherStep() uint64 {
+	if x != nil {
+		return x.OtherStep
+	}
+	return 0
+}
+
+type ProfileShardResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Members *GroupProfile          `protobuf:"bytes,1,opt,name=members,proto3" json:"members,omitempty"`
+	Others  *GroupProfile          `protobuf:"bytes,2,opt,name=others,proto3" json:"others,omitempty"`
+	// The kinds of traits that have too many values to be counted.
+	Skipped       []string `protobuf:"bytes,3,rep,name=skipped,proto3" json:"skipped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProfileShardResponse) Reset() {
+	*x = ProfileShardResponse{}
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProfileShardResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProfileShardResponse) ProtoMessage() {}
+
+func (x *ProfileShardResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProfileShardResponse.ProtoReflect.Descriptor instead.
+func (*ProfileShardResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ProfileShardResponse) GetMembers() *GroupProfile {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *ProfileShardResponse) GetOthers() *GroupProfile {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
+func (x *ProfileShardResponse) GetSkipped() []string {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+// GroupProfile has the sums over a sample of customers.
+type GroupProfile struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Customers uint64                 `protobuf:"varint,1,opt,name=customers,proto3" json:"customers,omitempty"`
+	// For each measure: the sum, and the number of customers who have a value.
+	Sums   []float64 `protobuf:"fixed64,2,rep,packed,name=sums,proto3" json:"sums,omitempty"`
+	Counts []uint64  `protobuf:"varint,3,rep,packed,name=counts,proto3" json:"counts,omitempty"`
+	// The number of customers by trait: its kind, a line feed and its value.
+	Traits        map[string]uint64 `protobuf:"bytes,4,rep,name=traits,proto3" json:"traits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupProfile) Reset() {
+	*x = GroupProfile{}
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupProfile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupProfile) ProtoMessage() {}
+
+func (x *GroupProfile) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupProfile.ProtoReflect.Descriptor instead.
+func (*GroupProfile) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *GroupProfile) GetCustomers() uint64 {
+	if x != nil {
+		return x.Customers
+	}
+	return 0
+}
+
+func (x *GroupProfile) GetSums() []float64 {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
+func (x *GroupProfile) GetCounts() []uint64 {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
+func (x *GroupProfile) GetTraits() map[string]uint64 {
+	if x != nil {
+		return x.Traits
+	}
+	return nil
+}
+
 type SamplePurchasesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -191,7 +524,7 @@ type SamplePurchasesRequest struct {
 
 func (x *SamplePurchasesRequest) Reset() {
 	*x = SamplePurchasesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -203,7 +536,7 @@ func (x *SamplePurchasesRequest) String() string {
 func (*SamplePurchasesRequest) ProtoMessage() {}
 
 func (x *SamplePurchasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -216,7 +549,7 @@ func (x *SamplePurchasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SamplePurchasesRequest.ProtoReflect.Descriptor instead.
 func (*SamplePurchasesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SamplePurchasesRequest) GetShard() uint32 {
@@ -236,7 +569,7 @@ type SamplePurchasesResponse struct {
 
 func (x *SamplePurchasesResponse) Reset() {
 	*x = SamplePurchasesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -248,7 +581,7 @@ func (x *SamplePurchasesResponse) String() string {
 func (*SamplePurchasesResponse) ProtoMessage() {}
 
 func (x *SamplePurchasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -261,7 +594,7 @@ func (x *SamplePurchasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SamplePurchasesResponse.ProtoReflect.Descriptor instead.
 func (*SamplePurchasesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SamplePurchasesResponse) GetSample() []byte {
@@ -280,7 +613,7 @@ type GetShardSalesRequest struct {
 
 func (x *GetShardSalesRequest) Reset() {
 	*x = GetShardSalesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -292,7 +625,7 @@ func (x *GetShardSalesRequest) String() string {
 func (*GetShardSalesRequest) ProtoMessage() {}
 
 func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -305,7 +638,7 @@ func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesRequest.ProtoReflect.Descriptor instead.
 func (*GetShardSalesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetShardSalesRequest) GetShard() uint32 {
@@ -327,7 +660,7 @@ type GetShardSalesResponse struct {
 
 func (x *GetShardSalesResponse) Reset() {
 	*x = GetShardSalesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +672,7 @@ func (x *GetShardSalesResponse) String() string {
 func (*GetShardSalesResponse) ProtoMessage() {}
 
 func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +685,7 @@ func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesResponse.ProtoReflect.Descriptor instead.
 func (*GetShardSalesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetShardSalesResponse) GetDays() []*ShardDaySales {
@@ -383,7 +716,7 @@ type ShardDaySales struct {
 
 func (x *ShardDaySales) Reset() {
 	*x = ShardDaySales{}
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -395,7 +728,7 @@ func (x *ShardDaySales) String() string {
 func (*ShardDaySales) ProtoMessage() {}
 
 func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -408,7 +741,7 @@ func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDaySales.ProtoReflect.Descriptor instead.
 func (*ShardDaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ShardDaySales) GetDay() int32 {
@@ -459,7 +792,7 @@ type GetReportPartRequest struct {
 
 func (x *GetReportPartRequest) Reset() {
 	*x = GetReportPartRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -471,7 +804,7 @@ func (x *GetReportPartRequest) String() string {
 func (*GetReportPartRequest) ProtoMessage() {}
 
 func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -484,7 +817,7 @@ func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReportPartRequest.ProtoReflect.Descriptor instead.
 func (*GetReportPartRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetReportPartRequest) GetReport() string {
@@ -556,7 +889,7 @@ type ReportPart struct {
 
 func (x *ReportPart) Reset() {
 	*x = ReportPart{}
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +901,7 @@ func (x *ReportPart) String() string {
 func (*ReportPart) ProtoMessage() {}
 
 func (x *ReportPart) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +914,7 @@ func (x *ReportPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPart.ProtoReflect.Descriptor instead.
 func (*ReportPart) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReportPart) GetShards() []uint32 {
@@ -636,7 +969,7 @@ type FindNamesRequest struct {
 
 func (x *FindNamesRequest) Reset() {
 	*x = FindNamesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +981,7 @@ func (x *FindNamesRequest) String() string {
 func (*FindNamesRequest) ProtoMessage() {}
 
 func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +994,7 @@ func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesRequest.ProtoReflect.Descriptor instead.
 func (*FindNamesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FindNamesRequest) GetNames() []*RuleName {
@@ -690,7 +1023,7 @@ type RuleName struct {
 
 func (x *RuleName) Reset() {
 	*x = RuleName{}
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -702,7 +1035,7 @@ func (x *RuleName) String() string {
 func (*RuleName) ProtoMessage() {}
 
 func (x *RuleName) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -715,7 +1048,7 @@ func (x *RuleName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleName.ProtoReflect.Descriptor instead.
 func (*RuleName) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RuleName) GetKind() string {
@@ -744,7 +1077,7 @@ type FindNamesResponse struct {
 
 func (x *FindNamesResponse) Reset() {
 	*x = FindNamesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -756,7 +1089,7 @@ func (x *FindNamesResponse) String() string {
 func (*FindNamesResponse) ProtoMessage() {}
 
 func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -769,7 +1102,7 @@ func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesResponse.ProtoReflect.Descriptor instead.
 func (*FindNamesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FindNamesResponse) GetShards() []uint32 {
@@ -795,7 +1128,7 @@ type ReadTransitionsRequest struct {
 
 func (x *ReadTransitionsRequest) Reset() {
 	*x = ReadTransitionsRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -807,7 +1140,7 @@ func (x *ReadTransitionsRequest) String() string {
 func (*ReadTransitionsRequest) ProtoMessage() {}
 
 func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -820,7 +1153,7 @@ func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTransitionsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTransitionsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReadTransitionsRequest) GetAfter() []*TransitionPosition {
@@ -842,7 +1175,7 @@ type AwaitRelayRequest struct {
 
 func (x *AwaitRelayRequest) Reset() {
 	*x = AwaitRelayRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +1187,7 @@ func (x *AwaitRelayRequest) String() string {
 func (*AwaitRelayRequest) ProtoMessage() {}
 
 func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +1200,7 @@ func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRelayRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AwaitRelayRequest) GetShard() uint32 {
@@ -906,7 +1239,7 @@ type AwaitRelayResponse struct {
 
 func (x *AwaitRelayResponse) Reset() {
 	*x = AwaitRelayResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1251,7 @@ func (x *AwaitRelayResponse) String() string {
 func (*AwaitRelayResponse) ProtoMessage() {}
 
 func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1264,7 @@ func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayResponse.ProtoReflect.Descriptor instead.
 func (*AwaitRelayResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AwaitRelayResponse) GetOutcome() string {
@@ -978,7 +1311,7 @@ type NoteRejectedRequest struct {
 
 func (x *NoteRejectedRequest) Reset() {
 	*x = NoteRejectedRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1323,7 @@ func (x *NoteRejectedRequest) String() string {
 func (*NoteRejectedRequest) ProtoMessage() {}
 
 func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1336,7 @@ func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedRequest.ProtoReflect.Descriptor instead.
 func (*NoteRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NoteRejectedRequest) GetEvents() []*RejectedEvent {
@@ -1021,7 +1354,7 @@ type NoteRejectedResponse struct {
 
 func (x *NoteRejectedResponse) Reset() {
 	*x = NoteRejectedResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1366,7 @@ func (x *NoteRejectedResponse) String() string {
 func (*NoteRejectedResponse) ProtoMessage() {}
 
 func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1379,7 @@ func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedResponse.ProtoReflect.Descriptor instead.
 func (*NoteRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 type RejectedEvent struct {
@@ -1061,7 +1394,7 @@ type RejectedEvent struct {
 
 func (x *RejectedEvent) Reset() {
 	*x = RejectedEvent{}
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1073,7 +1406,7 @@ func (x *RejectedEvent) String() string {
 func (*RejectedEvent) ProtoMessage() {}
 
 func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1086,7 +1419,7 @@ func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedEvent.ProtoReflect.Descriptor instead.
 func (*RejectedEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RejectedEvent) GetCustomerId() string {
@@ -1130,7 +1463,7 @@ type PrepareShardRequest struct {
 
 func (x *PrepareShardRequest) Reset() {
 	*x = PrepareShardRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1142,7 +1475,7 @@ func (x *PrepareShardRequest) String() string {
 func (*PrepareShardRequest) ProtoMessage() {}
 
 func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1155,7 +1488,7 @@ func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardRequest.ProtoReflect.Descriptor instead.
 func (*PrepareShardRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PrepareShardRequest) GetShard() uint32 {
@@ -1187,7 +1520,7 @@ type PrepareShardResponse struct {
 
 func (x *PrepareShardResponse) Reset() {
 	*x = PrepareShardResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[20]
+	mi := &file_footfall_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1532,7 @@ func (x *PrepareShardResponse) String() string {
 func (*PrepareShardResponse) ProtoMessage() {}
 
 func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[20]
+	mi := &file_footfall_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1545,7 @@ func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardResponse.ProtoReflect.Descriptor instead.
 func (*PrepareShardResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 type GetLogRulesRequest struct {
@@ -1223,7 +1556,7 @@ type GetLogRulesRequest struct {
 
 func (x *GetLogRulesRequest) Reset() {
 	*x = GetLogRulesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[21]
+	mi := &file_footfall_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1568,7 @@ func (x *GetLogRulesRequest) String() string {
 func (*GetLogRulesRequest) ProtoMessage() {}
 
 func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[21]
+	mi := &file_footfall_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1581,7 @@ func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetLogRulesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 // LogRules are the rules of a log at its end.
@@ -1264,7 +1597,7 @@ type LogRules struct {
 
 func (x *LogRules) Reset() {
 	*x = LogRules{}
-	mi := &file_footfall_v1_node_proto_msgTypes[22]
+	mi := &file_footfall_v1_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1609,7 @@ func (x *LogRules) String() string {
 func (*LogRules) ProtoMessage() {}
 
 func (x *LogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[22]
+	mi := &file_footfall_v1_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1622,7 @@ func (x *LogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRules.ProtoReflect.Descriptor instead.
 func (*LogRules) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogRules) GetRules() *Rules {
@@ -1322,7 +1655,35 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x06counts\x18\x01 \x03(\v2/.footfall.v1.CountCampaignsResponse.CountsEntryR\x06counts\x1aV\n" +
 	"\vCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
-	"\x05value\x18\x02 \x01(\v2\x1b.footfall.v1.CampaignCountsR\x05value:\x028\x01\".\n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.footfall.v1.CampaignCountsR\x05value:\x028\x01\"}\n" +
+	"\x12ExportShardRequest\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12;\n" +
+	"\x06export\x18\x02 \x01(\v2#.footfall.v1.ExportCustomersRequestR\x06export\x12\x14\n" +
+	"\x05names\x18\x03 \x03(\tR\x05names\"z\n" +
+	"\x13ExportShardResponse\x12\x18\n" +
+	"\arestart\x18\x01 \x01(\bR\arestart\x12\x12\n" +
+	"\x04rows\x18\x02 \x03(\fR\x04rows\x12\x12\n" +
+	"\x04keys\x18\x03 \x03(\fR\x04keys\x12!\n" +
+	"\ffragile_text\x18\x04 \x01(\tR\vfragileText\"\x87\x01\n" +
+	"\x13ProfileShardRequest\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1a\n" +
+	"\baudience\x18\x02 \x01(\tR\baudience\x12\x1f\n" +
+	"\vmember_step\x18\x03 \x01(\x04R\n" +
+	"memberStep\x12\x1d\n" +
+	"\n" +
+	"other_step\x18\x04 \x01(\x04R\totherStep\"\x98\x01\n" +
+	"\x14ProfileShardResponse\x123\n" +
+	"\amembers\x18\x01 \x01(\v2\x19.footfall.v1.GroupProfileR\amembers\x121\n" +
+	"\x06others\x18\x02 \x01(\v2\x19.footfall.v1.GroupProfileR\x06others\x12\x18\n" +
+	"\askipped\x18\x03 \x03(\tR\askipped\"\xd2\x01\n" +
+	"\fGroupProfile\x12\x1c\n" +
+	"\tcustomers\x18\x01 \x01(\x04R\tcustomers\x12\x12\n" +
+	"\x04sums\x18\x02 \x03(\x01R\x04sums\x12\x16\n" +
+	"\x06counts\x18\x03 \x03(\x04R\x06counts\x12=\n" +
+	"\x06traits\x18\x04 \x03(\v2%.footfall.v1.GroupProfile.TraitsEntryR\x06traits\x1a9\n" +
+	"\vTraitsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\".\n" +
 	"\x16SamplePurchasesRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\"1\n" +
 	"\x17SamplePurchasesResponse\x12\x16\n" +
@@ -1401,7 +1762,7 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x12GetLogRulesRequest\"Q\n" +
 	"\bLogRules\x12(\n" +
 	"\x05rules\x18\x01 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12\x1b\n" +
-	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xb3\a\n" +
+	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xdc\b\n" +
 	"\vNodeService\x12S\n" +
 	"\fNoteRejected\x12 .footfall.v1.NoteRejectedRequest\x1a!.footfall.v1.NoteRejectedResponse\x12E\n" +
 	"\vGetLogRules\x12\x1f.footfall.v1.GetLogRulesRequest\x1a\x15.footfall.v1.LogRules\x12S\n" +
@@ -1409,7 +1770,9 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"AwaitRelay\x12\x1e.footfall.v1.AwaitRelayRequest\x1a\x1f.footfall.v1.AwaitRelayResponse\x12\\\n" +
 	"\x0fReadTransitions\x12#.footfall.v1.ReadTransitionsRequest\x1a$.footfall.v1.ReadTransitionsResponse\x12\\\n" +
-	"\x0fSelectCustomers\x12#.footfall.v1.SelectCustomersRequest\x1a$.footfall.v1.SelectCustomersResponse\x12V\n" +
+	"\x0fSelectCustomers\x12#.footfall.v1.SelectCustomersRequest\x1a$.footfall.v1.SelectCustomersResponse\x12R\n" +
+	"\vExportShard\x12\x1f.footfall.v1.ExportShardRequest\x1a .footfall.v1.ExportShardResponse0\x01\x12S\n" +
+	"\fProfileShard\x12 .footfall.v1.ProfileShardRequest\x1a!.footfall.v1.ProfileShardResponse\x12V\n" +
 	"\rGetShardSales\x12!.footfall.v1.GetShardSalesRequest\x1a\".footfall.v1.GetShardSalesResponse\x12Y\n" +
 	"\x0eCountCampaigns\x12\".footfall.v1.CountCampaignsRequest\x1a#.footfall.v1.CountCampaignsResponse\x12\\\n" +
 	"\x0fSamplePurchases\x12#.footfall.v1.SamplePurchasesRequest\x1a$.footfall.v1.SamplePurchasesResponse\x12K\n" +
@@ -1428,83 +1791,98 @@ func file_footfall_v1_node_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_node_proto_rawDescData
 }
 
-var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_footfall_v1_node_proto_goTypes = []any{
 	(*SelectCustomersRequest)(nil),  // 0: footfall.v1.SelectCustomersRequest
 	(*CountCampaignsRequest)(nil),   // 1: footfall.v1.CountCampaignsRequest
 	(*CountCampaignsResponse)(nil),  // 2: footfall.v1.CountCampaignsResponse
-	(*SamplePurchasesRequest)(nil),  // 3: footfall.v1.SamplePurchasesRequest
-	(*SamplePurchasesResponse)(nil), // 4: footfall.v1.SamplePurchasesResponse
-	(*GetShardSalesRequest)(nil),    // 5: footfall.v1.GetShardSalesRequest
-	(*GetShardSalesResponse)(nil),   // 6: footfall.v1.GetShardSalesResponse
-	(*ShardDaySales)(nil),           // 7: footfall.v1.ShardDaySales
-	(*GetReportPartRequest)(nil),    // 8: footfall.v1.GetReportPartRequest
-	(*ReportPart)(nil),              // 9: footfall.v1.ReportPart
-	(*FindNamesRequest)(nil),        // 10: footfall.v1.FindNamesRequest
-	(*RuleName)(nil),                // 11: footfall.v1.RuleName
-	(*FindNamesResponse)(nil),       // 12: footfall.v1.FindNamesResponse
-	(*ReadTransitionsRequest)(nil),  // 13: footfall.v1.ReadTransitionsRequest
-	(*AwaitRelayRequest)(nil),       // 14: footfall.v1.AwaitRelayRequest
-	(*AwaitRelayResponse)(nil),      // 15: footfall.v1.AwaitRelayResponse
-	(*NoteRejectedRequest)(nil),     // 16: footfall.v1.NoteRejectedRequest
-	(*NoteRejectedResponse)(nil),    // 17: footfall.v1.NoteRejectedResponse
-	(*RejectedEvent)(nil),           // 18: footfall.v1.RejectedEvent
-	(*PrepareShardRequest)(nil),     // 19: footfall.v1.PrepareShardRequest
-	(*PrepareShardResponse)(nil),    // 20: footfall.v1.PrepareShardResponse
-	(*GetLogRulesRequest)(nil),      // 21: footfall.v1.GetLogRulesRequest
-	(*LogRules)(nil),                // 22: footfall.v1.LogRules
-	nil,                             // 23: footfall.v1.CountCampaignsResponse.CountsEntry
-	nil,                             // 24: footfall.v1.GetReportPartRequest.ParametersEntry
-	nil,                             // 25: footfall.v1.GetReportPartRequest.InputsEntry
-	(*ListCustomersRequest)(nil),    // 26: footfall.v1.ListCustomersRequest
-	(*ListCursor)(nil),              // 27: footfall.v1.ListCursor
-	(*timestamppb.Timestamp)(nil),   // 28: google.protobuf.Timestamp
-	(*TransitionPosition)(nil),      // 29: footfall.v1.TransitionPosition
-	(*Rules)(nil),                   // 30: footfall.v1.Rules
-	(*CampaignCounts)(nil),          // 31: footfall.v1.CampaignCounts
-	(*ReadTransitionsResponse)(nil), // 32: footfall.v1.ReadTransitionsResponse
-	(*SelectCustomersResponse)(nil), // 33: footfall.v1.SelectCustomersResponse
+	(*ExportShardRequest)(nil),      // 3: footfall.v1.ExportShardRequest
+	(*ExportShardResponse)(nil),     // 4: footfall.v1.ExportShardResponse
+	(*ProfileShardRequest)(nil),     // 5: footfall.v1.ProfileShardRequest
+	(*ProfileShardResponse)(nil),    // 6: footfall.v1.ProfileShardResponse
+	(*GroupProfile)(nil),            // 7: footfall.v1.GroupProfile
+	(*SamplePurchasesRequest)(nil),  // 8: footfall.v1.SamplePurchasesRequest
+	(*SamplePurchasesResponse)(nil), // 9: footfall.v1.SamplePurchasesResponse
+	(*GetShardSalesRequest)(nil),    // 10: footfall.v1.GetShardSalesRequest
+	(*GetShardSalesResponse)(nil),   // 11: footfall.v1.GetShardSalesResponse
+	(*ShardDaySales)(nil),           // 12: footfall.v1.ShardDaySales
+	(*GetReportPartRequest)(nil),    // 13: footfall.v1.GetReportPartRequest
+	(*ReportPart)(nil),              // 14: footfall.v1.ReportPart
+	(*FindNamesRequest)(nil),        // 15: footfall.v1.FindNamesRequest
+	(*RuleName)(nil),                // 16: footfall.v1.RuleName
+	(*FindNamesResponse)(nil),       // 17: footfall.v1.FindNamesResponse
+	(*ReadTransitionsRequest)(nil),  // 18: footfall.v1.ReadTransitionsRequest
+	(*AwaitRelayRequest)(nil),       // 19: footfall.v1.AwaitRelayRequest
+	(*AwaitRelayResponse)(nil),      // 20: footfall.v1.AwaitRelayResponse
+	(*NoteRejectedRequest)(nil),     // 21: footfall.v1.NoteRejectedRequest
+	(*NoteRejectedResponse)(nil),    // 22: footfall.v1.NoteRejectedResponse
+	(*RejectedEvent)(nil),           // 23: footfall.v1.RejectedEvent
+	(*PrepareShardRequest)(nil),     // 24: footfall.v1.PrepareShardRequest
+	(*PrepareShardResponse)(nil),    // 25: footfall.v1.PrepareShardResponse
+	(*GetLogRulesRequest)(nil),      // 26: footfall.v1.GetLogRulesRequest
+	(*LogRules)(nil),                // 27: footfall.v1.LogRules
+	nil,                             // 28: footfall.v1.CountCampaignsResponse.CountsEntry
+	nil,                             // 29: footfall.v1.GroupProfile.TraitsEntry
+	nil,                             // 30: footfall.v1.GetReportPartRequest.ParametersEntry
+	nil,                             // 31: footfall.v1.GetReportPartRequest.InputsEntry
+	(*ListCustomersRequest)(nil),    // 32: footfall.v1.ListCustomersRequest
+	(*ListCursor)(nil),              // 33: footfall.v1.ListCursor
+	(*ExportCustomersRequest)(nil),  // 34: footfall.v1.ExportCustomersRequest
+	(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
+	(*TransitionPosition)(nil),      // 36: footfall.v1.TransitionPosition
+	(*Rules)(nil),                   // 37: footfall.v1.Rules
+	(*CampaignCounts)(nil),          // 38: footfall.v1.CampaignCounts
+	(*ReadTransitionsResponse)(nil), // 39: footfall.v1.ReadTransitionsResponse
+	(*SelectCustomersResponse)(nil), // 40: footfall.v1.SelectCustomersResponse
 }
 var file_footfall_v1_node_proto_depIdxs = []int32{
-	26, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
-	27, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
-	23, // 2: footfall.v1.CountCampaignsResponse.counts:type_name -> footfall.v1.CountCampaignsResponse.CountsEntry
-	7,  // 3: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
-	24, // 4: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
-	25, // 5: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
-	28, // 6: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
-	11, // 7: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
-	29, // 8: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
-	18, // 9: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
-	30, // 10: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
-	31, // 11: footfall.v1.CountCampaignsResponse.CountsEntry.value:type_name -> footfall.v1.CampaignCounts
-	16, // 12: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
-	21, // 13: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
-	19, // 14: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
-	14, // 15: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
-	13, // 16: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
-	0,  // 17: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
-	5,  // 18: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
-	1,  // 19: footfall.v1.NodeService.CountCampaigns:input_type -> footfall.v1.CountCampaignsRequest
-	3,  // 20: footfall.v1.NodeService.SamplePurchases:input_type -> footfall.v1.SamplePurchasesRequest
-	8,  // 21: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
-	10, // 22: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
-	17, // 23: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
-	22, // 24: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
-	20, // 25: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
-	15, // 26: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
-	32, // 27: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
-	33, // 28: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
-	6,  // 29: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
-	2,  // 30: footfall.v1.NodeService.CountCampaigns:output_type -> footfall.v1.CountCampaignsResponse
-	4,  // 31: footfall.v1.NodeService.SamplePurchases:output_type -> footfall.v1.SamplePurchasesResponse
-	9,  // 32: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
-	12, // 33: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
-	23, // [23:34] is the sub-list for method output_type
-	12, // [12:23] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	32, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
+	33, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
+	28, // 2: footfall.v1.CountCampaignsResponse.counts:type_name -> footfall.v1.CountCampaignsResponse.CountsEntry
+	34, // 3: footfall.v1.ExportShardRequest.export:type_name -> footfall.v1.ExportCustomersRequest
+	7,  // 4: footfall.v1.ProfileShardResponse.members:type_name -> footfall.v1.GroupProfile
+	7,  // 5: footfall.v1.ProfileShardResponse.others:type_name -> footfall.v1.GroupProfile
+	29, // 6: footfall.v1.GroupProfile.traits:type_name -> footfall.v1.GroupProfile.TraitsEntry
+	12, // 7: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
+	30, // 8: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
+	31, // 9: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
+	35, // 10: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
+	16, // 11: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
+	36, // 12: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
+	23, // 13: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
+	37, // 14: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
+	38, // 15: footfall.v1.CountCampaignsResponse.CountsEntry.value:type_name -> footfall.v1.CampaignCounts
+	21, // 16: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
+	26, // 17: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
+	24, // 18: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
+	19, // 19: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
+	18, // 20: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
+	0,  // 21: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
+	3,  // 22: footfall.v1.NodeService.ExportShard:input_type -> footfall.v1.ExportShardRequest
+	5,  // 23: footfall.v1.NodeService.ProfileShard:input_type -> footfall.v1.ProfileShardRequest
+	10, // 24: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
+	1,  // 25: footfall.v1.NodeService.CountCampaigns:input_type -> footfall.v1.CountCampaignsRequest
+	8,  // 26: footfall.v1.NodeService.SamplePurchases:input_type -> footfall.v1.SamplePurchasesRequest
+	13, // 27: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
+	15, // 28: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
+	22, // 29: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
+	27, // 30: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
+	25, // 31: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
+	20, // 32: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
+	39, // 33: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
+	40, // 34: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
+	4,  // 35: footfall.v1.NodeService.ExportShard:output_type -> footfall.v1.ExportShardResponse
+	6,  // 36: footfall.v1.NodeService.ProfileShard:output_type -> footfall.v1.ProfileShardResponse
+	11, // 37: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
+	2,  // 38: footfall.v1.NodeService.CountCampaigns:output_type -> footfall.v1.CountCampaignsResponse
+	9,  // 39: footfall.v1.NodeService.SamplePurchases:output_type -> footfall.v1.SamplePurchasesResponse
+	14, // 40: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
+	17, // 41: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
+	29, // [29:42] is the sub-list for method output_type
+	16, // [16:29] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_node_proto_init() }
@@ -1522,7 +1900,7 @@ func file_footfall_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_node_proto_rawDesc), len(file_footfall_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,8 @@ const (
 	NodeService_AwaitRelay_FullMethodName      = "/footfall.v1.NodeService/AwaitRelay"
 	NodeService_ReadTransitions_FullMethodName = "/footfall.v1.NodeService/ReadTransitions"
 	NodeService_SelectCustomers_FullMethodName = "/footfall.v1.NodeService/SelectCustomers"
+	NodeService_ExportShard_FullMethodName     = "/footfall.v1.NodeService/ExportShard"
+	NodeService_ProfileShard_FullMethodName    = "/footfall.v1.NodeService/ProfileShard"
 	NodeService_GetShardSales_FullMethodName   = "/footfall.v1.NodeService/GetShardSales"
 	NodeService_CountCampaigns_FullMethodName  = "/footfall.v1.NodeService/CountCampaigns"
 	NodeService_SamplePurchases_FullMethodName = "/footfall.v1.NodeService/SamplePurchases"
@@ -53,6 +55,11 @@ type NodeServiceClient interface {
 	ReadTransitions(ctx context.Context, in *ReadTransitionsRequest, opts ...grpc.CallOption) (*ReadTransitionsResponse, error)
 	// SelectCustomers returns customers of a shard that the called node owns.
 	SelectCustomers(ctx context.Context, in *SelectCustomersRequest, opts ...grpc.CallOption) (*SelectCustomersResponse, error)
+	// ExportShard returns the rows of a file for a shard that the called node owns.
+	ExportShard(ctx context.Context, in *ExportShardRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportShardResponse], error)
+	// ProfileShard sums up the members of an audience and the other customers of a shard that the
+	// called node owns.
+	ProfileShard(ctx context.Context, in *ProfileShardRequest, opts ...grpc.CallOption) (*ProfileShardResponse, error)
 	// GetShardSales returns the sales of a shard that the called node owns.
 	GetShardSales(ctx context.Context, in *GetShardSalesRequest, opts ...grpc.CallOption) (*GetShardSalesResponse, error)
 	// CountCampaigns counts the customers of all campaigns in a shard that the called node owns.
@@ -134,6 +141,35 @@ func (c *nodeServiceClient) SelectCustomers(ctx context.Context, in *SelectCusto
 	return out, nil
 }
 
+func (c *nodeServiceClient) ExportShard(ctx context.Context, in *ExportShardRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportShardResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &NodeService_ServiceDesc.Streams[0], NodeService_ExportShard_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ExportShardRequest, ExportShardResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type NodeService_ExportShardClient = grpc.ServerStreamingClient[ExportShardResponse]
+
+func (c *nodeServiceClient) ProfileShard(ctx context.Context, in *ProfileShardRequest, opts ...grpc.CallOption) (*ProfileShardResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProfileShardResponse)
+	err := c.cc.Invoke(ctx, NodeService_ProfileShard_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *nodeServiceClient) GetShardSales(ctx context.Context, in *GetShardSalesRequest, opts ...grpc.CallOption) (*GetShardSalesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetShardSalesResponse)
@@ -205,6 +241,11 @@ type NodeServiceServer interface {
 	ReadTransitions(context.Context, *ReadTransitionsRequest) (*ReadTransitionsResponse, error)
 	// SelectCustomers returns customers of a shard that the called node owns.
 	SelectCustomers(context.Context, *SelectCustomersRequest) (*SelectCustomersResponse, error)
+	// ExportShard returns the rows of a file for a shard that the called node owns.
+	ExportShard(*ExportShardRequest, grpc.ServerStreamingServer[ExportShardResponse]) error
+	// ProfileShard sums up the members of an audience and the other customers of a shard that the
+	// called node owns.
+	ProfileShard(context.Context, *ProfileShardRequest) (*ProfileShardResponse, error)
 	// GetShardSales returns the sales of a shard that the called node owns.
 	GetShardSales(context.Context, *GetShardSalesRequest) (*GetShardSalesResponse, error)
 	// CountCampaigns counts the customers of all campaigns in a shard that the called node owns.
@@ -243,6 +284,12 @@ func (UnimplementedNodeServiceServer) ReadTransitions(context.Context, *ReadTran
 }
 func (UnimplementedNodeServiceServer) SelectCustomers(context.Context, *SelectCustomersRequest) (*SelectCustomersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SelectCustomers not implemented")
+}
+func (UnimplementedNodeServiceServer) ExportShard(*ExportShardRequest, grpc.ServerStreamingServer[ExportShardResponse]) error {
+	return status.Error(codes.Unimplemented, "method ExportShard not implemented")
+}
+func (UnimplementedNodeServiceServer) ProfileShard(context.Context, *ProfileShardRequest) (*ProfileShardResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProfileShard not implemented")
 }
 func (UnimplementedNodeServiceServer) GetShardSales(context.Context, *GetShardSalesRequest) (*GetShardSalesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetShardSales not implemented")
@@ -388,6 +435,35 @@ func _NodeService_SelectCustomers_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _NodeService_ExportShard_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ExportShardRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(NodeServiceServer).ExportShard(m, &grpc.GenericServerStream[ExportShardRequest, ExportShardResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type NodeService_ExportShardServer = grpc.ServerStreamingServer[ExportShardResponse]
+
+func _NodeService_ProfileShard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProfileShardRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).ProfileShard(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_ProfileShard_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).ProfileShard(ctx, req.(*ProfileShardRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _NodeService_GetShardSales_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetShardSalesRequest)
 	if err := dec(in); err != nil {
@@ -510,6 +586,10 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _NodeService_SelectCustomers_Handler,
 		},
 		{
+			MethodName: "ProfileShard",
+			Handler:    _NodeService_ProfileShard_Handler,
+		},
+		{
 			MethodName: "GetShardSales",
 			Handler:    _NodeService_GetShardSales_Handler,
 		},
@@ -530,6 +610,12 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _NodeService_FindNames_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "ExportShard",
+			Handler:       _NodeService_ExportShard_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "footfall/v1/node.proto",
 }

@@ -1232,8 +1232,8 @@ type ListCustomersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An expression that is true or false; empty means all customers.
 	Where string `protobuf:"bytes,1,opt,name=where,proto3" json:"where,omitempty"`
-	// A numeric expression to sort by, descending; append " asc" for ascending. Empty means by shard
-	// and ID, which is fastest for long lists.
+	// An expression or a column to sort by, descending; append " asc" for ascending. Missing values
+	// come last. Empty means by shard and ID, which is fastest for long lists.
 	Order string `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
 	// The maximum number of customers, up to 2,000; 0 means 100.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -1249,7 +1249,17 @@ type ListCustomersRequest struct {
 	// Sort by how likely customers are to buy something, instead of by order: product:ID,
 	// category:NAME, brand:NAME or department:NAME. Customers without an order and shared IDs are left
 	// out.
-	LikelyToBuy   string `protobuf:"bytes,8,opt,name=likely_to_buy,json=likelyToBuy,proto3" json:"likely_to_buy,omitempty"`
+	LikelyToBuy string `protobuf:"bytes,8,opt,name=likely_to_buy,json=likelyToBuy,proto3" json:"likely_to_buy,omitempty"`
+	// Only the members of this audience, guests included.
+	Audience string `protobuf:"bytes,9,opt,name=audience,proto3" json:"audience,omitempty"`
+	// Only customers who have each of these words in one of their IDs or attributes, in any case.
+	Search string `protobuf:"bytes,10,opt,name=search,proto3" json:"search,omitempty"`
+	// Only customers who consent to this purpose now, such as email.
+	Consent string `protobuf:"bytes,11,opt,name=consent,proto3" json:"consent,omitempty"`
+	// The values to return as cells, up to 100; an item may have several, separated by commas. A
+	// column is an expression, the name of an attribute, email, last_purchase, audiences or
+	// also_known_as; with likely_to_buy also score or reason.
+	Columns       []string `protobuf:"bytes,12,rep,name=columns,proto3" json:"columns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1340,6 +1350,229 @@ func (x *ListCustomersRequest) GetLikelyToBuy() string {
 	return ""
 }
 
+func (x *ListCustomersRequest) GetAudience() string {
+	if x != nil {
+		return x.Audience
+	}
+	return ""
+}
+
+func (x *ListCustomersRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *ListCustomersRequest) GetConsent() string {
+	if x != nil {
+		return x.Consent
+	}
+	return ""
+}
+
+func (x *ListCustomersRequest) GetColumns() []string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+// ListColumn describes a column of a list of customers.
+type ListColumn struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The column as the request has it.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// text, number, money, share (0 to 1), days, date (ISO 8601), time (RFC 3339) or boolean.
+	Type          string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListColumn) Reset() {
+	*x = ListColumn{}
+	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListColumn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListColumn) ProtoMessage() {}
+
+func (x *ListColumn) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListColumn.ProtoReflect.Descriptor instead.
+func (*ListColumn) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ListColumn) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ListColumn) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+// ExportCustomersRequest asks for a list of customers as a file.
+type ExportCustomersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The list, without page, count and unsorted. Its limit has no maximum, and 0 means all
+	// customers. Without columns, the file has a summary and the variables of where and order.
+	List *ListCustomersRequest `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	// csv (the default); excel, a CSV in which spreadsheets keep leading zeros and long numbers; or
+	// ndjson.
+	Format        string `protobuf:"bytes,2,opt,name=format,proto3" json:"format,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportCustomersRequest) Reset() {
+	*x = ExportCustomersRequest{}
+	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportCustomersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportCustomersRequest) ProtoMessage() {}
+
+func (x *ExportCustomersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportCustomersRequest.ProtoReflect.Descriptor instead.
+func (*ExportCustomersRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ExportCustomersRequest) GetList() *ListCustomersRequest {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *ExportCustomersRequest) GetFormat() string {
+	if x != nil {
+		return x.Format
+	}
+	return ""
+}
+
+// ExportCustomersResponse is a part of a file. The first one describes the file and has no data.
+type ExportCustomersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The next bytes of the file.
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// The number of customers in the file.
+	Customers uint64 `protobuf:"varint,2,opt,name=customers,proto3" json:"customers,omitempty"`
+	// The size of the file in bytes.
+	Size uint64 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	// As in ListCustomersResponse.
+	Warnings []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// For the format csv: a text of the file that a spreadsheet would turn into a number or a date,
+	// such as 00123; empty if there is none.
+	FragileText   string `protobuf:"bytes,5,opt,name=fragile_text,json=fragileText,proto3" json:"fragile_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportCustomersResponse) Reset() {
+	*x = ExportCustomersResponse{}
+	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportCustomersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportCustomersResponse) ProtoMessage() {}
+
+func (x *ExportCustomersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportCustomersResponse.ProtoReflect.Descriptor instead.
+func (*ExportCustomersResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ExportCustomersResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *ExportCustomersResponse) GetCustomers() uint64 {
+	if x != nil {
+		return x.Customers
+	}
+	return 0
+}
+
+func (x *ExportCustomersResponse) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *ExportCustomersResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ExportCustomersResponse) GetFragileText() string {
+	if x != nil {
+		return x.FragileText
+	}
+	return ""
+}
+
 // ListCustomersResponse is one page of a list of customers.
 type ListCustomersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1355,14 +1588,16 @@ type ListCustomersResponse struct {
 	// nearest known name. Only the first page has them.
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The number of customers before where is applied; set if the request has count.
-	Population    *uint64 `protobuf:"varint,9,opt,name=population,proto3,oneof" json:"population,omitempty"`
+	Population *uint64 `protobuf:"varint,9,opt,name=population,proto3,oneof" json:"population,omitempty"`
+	// The requested columns.
+	Columns       []*ListColumn `protobuf:"bytes,6,rep,name=columns,proto3" json:"columns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListCustomersResponse) Reset() {
 	*x = ListCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	mi := &file_footfall_v1_query_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1609,7 @@ func (x *ListCustomersResponse) String() string {
 func (*ListCustomersResponse) ProtoMessage() {}
 
 func (x *ListCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[13]
+	mi := &file_footfall_v1_query_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1622,7 @@ func (x *ListCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCustomersResponse.ProtoReflect.Descriptor instead.
 func (*ListCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListCustomersResponse) GetCustomers() []*ListedCustomer {
@@ -1432,6 +1667,13 @@ func (x *ListCustomersResponse) GetPopulation() uint64 {
 	return 0
 }
 
+func (x *ListCustomersResponse) GetColumns() []*ListColumn {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
 // ListedCustomer is the summary of a customer in a list.
 type ListedCustomer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1456,14 +1698,16 @@ type ListedCustomer struct {
 	// The value of order, or the score for likely_to_buy; not set without one.
 	Order *float64 `protobuf:"fixed64,10,opt,name=order,proto3,oneof" json:"order,omitempty"`
 	// Why the customer is likely to buy; set if the request has likely_to_buy.
-	Reason        *string `protobuf:"bytes,11,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
+	Reason *string `protobuf:"bytes,11,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
+	// The values of the requested columns as text, in their order; empty for a missing value.
+	Cells         []string `protobuf:"bytes,12,rep,name=cells,proto3" json:"cells,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListedCustomer) Reset() {
 	*x = ListedCustomer{}
-	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	mi := &file_footfall_v1_query_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1719,7 @@ func (x *ListedCustomer) String() string {
 func (*ListedCustomer) ProtoMessage() {}
 
 func (x *ListedCustomer) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[14]
+	mi := &file_footfall_v1_query_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1732,7 @@ func (x *ListedCustomer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedCustomer.ProtoReflect.Descriptor instead.
 func (*ListedCustomer) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListedCustomer) GetCustomerId() string {
@@ -1568,18 +1812,28 @@ func (x *ListedCustomer) GetReason() string {
 	return ""
 }
 
-// ListCursor is the sort key of a customer in a list: descending rank, then ascending ID.
+func (x *ListedCustomer) GetCells() []string {
+	if x != nil {
+		return x.Cells
+	}
+	return nil
+}
+
+// ListCursor is the sort key of a customer in a list: descending rank, then ascending
+// collation, then ascending ID.
 type ListCursor struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rank          float64                `protobuf:"fixed64,1,opt,name=rank,proto3" json:"rank,omitempty"`
-	CustomerId    string                 `protobuf:"bytes,2,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Rank       float64                `protobuf:"fixed64,1,opt,name=rank,proto3" json:"rank,omitempty"`
+	CustomerId string                 `protobuf:"bytes,2,opt,name=customer_id,json=customerId,proto3" json:"customer_id,omitempty"`
+	// The sort key of a text.
+	Collation     []byte `protobuf:"bytes,3,opt,name=collation,proto3" json:"collation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListCursor) Reset() {
 	*x = ListCursor{}
-	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1591,7 +1845,7 @@ func (x *ListCursor) String() string {
 func (*ListCursor) ProtoMessage() {}
 
 func (x *ListCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[15]
+	mi := &file_footfall_v1_query_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1604,7 +1858,7 @@ func (x *ListCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCursor.ProtoReflect.Descriptor instead.
 func (*ListCursor) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListCursor) GetRank() float64 {
@@ -1619,6 +1873,13 @@ func (x *ListCursor) GetCustomerId() string {
 		return x.CustomerId
 	}
 	return ""
+}
+
+func (x *ListCursor) GetCollation() []byte {
+	if x != nil {
+		return x.Collation
+	}
+	return nil
 }
 
 // SelectCustomersResponse is one shard's part of a list, sent between nodes. It is in this file so
@@ -1638,7 +1899,7 @@ type SelectCustomersResponse struct {
 
 func (x *SelectCustomersResponse) Reset() {
 	*x = SelectCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[16]
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1911,7 @@ func (x *SelectCustomersResponse) String() string {
 func (*SelectCustomersResponse) ProtoMessage() {}
 
 func (x *SelectCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[16]
+	mi := &file_footfall_v1_query_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1924,7 @@ func (x *SelectCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelectCustomersResponse.ProtoReflect.Descriptor instead.
 func (*SelectCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SelectCustomersResponse) GetCustomers() []*ListedCustomer {
@@ -1712,7 +1973,7 @@ type GetSalesRequest struct {
 
 func (x *GetSalesRequest) Reset() {
 	*x = GetSalesRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[17]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1985,7 @@ func (x *GetSalesRequest) String() string {
 func (*GetSalesRequest) ProtoMessage() {}
 
 func (x *GetSalesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[17]
+	mi := &file_footfall_v1_query_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1998,7 @@ func (x *GetSalesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSalesRequest.ProtoReflect.Descriptor instead.
 func (*GetSalesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetSalesRequest) GetDays() uint32 {
@@ -1762,7 +2023,7 @@ type Sales struct {
 
 func (x *Sales) Reset() {
 	*x = Sales{}
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1774,7 +2035,7 @@ func (x *Sales) String() string {
 func (*Sales) ProtoMessage() {}
 
 func (x *Sales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[18]
+	mi := &file_footfall_v1_query_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1787,7 +2048,7 @@ func (x *Sales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sales.ProtoReflect.Descriptor instead.
 func (*Sales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Sales) GetDays() []*DaySales {
@@ -1820,7 +2081,7 @@ type GetShopRequest struct {
 
 func (x *GetShopRequest) Reset() {
 	*x = GetShopRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +2093,7 @@ func (x *GetShopRequest) String() string {
 func (*GetShopRequest) ProtoMessage() {}
 
 func (x *GetShopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[19]
+	mi := &file_footfall_v1_query_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +2106,7 @@ func (x *GetShopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShopRequest.ProtoReflect.Descriptor instead.
 func (*GetShopRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
 }
 
 // Shop has the periods and amounts that forecasts, training and built-in audiences follow. They
@@ -1884,7 +2145,7 @@ type Shop struct {
 
 func (x *Shop) Reset() {
 	*x = Shop{}
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +2157,7 @@ func (x *Shop) String() string {
 func (*Shop) ProtoMessage() {}
 
 func (x *Shop) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[20]
+	mi := &file_footfall_v1_query_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +2170,7 @@ func (x *Shop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shop.ProtoReflect.Descriptor instead.
 func (*Shop) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Shop) GetCycleDays() uint32 {
@@ -2013,7 +2274,7 @@ type DaySales struct {
 
 func (x *DaySales) Reset() {
 	*x = DaySales{}
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2286,7 @@ func (x *DaySales) String() string {
 func (*DaySales) ProtoMessage() {}
 
 func (x *DaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[21]
+	mi := &file_footfall_v1_query_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2299,7 @@ func (x *DaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DaySales.ProtoReflect.Descriptor instead.
 func (*DaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DaySales) GetDate() string {
@@ -2086,7 +2347,7 @@ type ConsentState struct {
 
 func (x *ConsentState) Reset() {
 	*x = ConsentState{}
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2359,7 @@ func (x *ConsentState) String() string {
 func (*ConsentState) ProtoMessage() {}
 
 func (x *ConsentState) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[22]
+	mi := &file_footfall_v1_query_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2372,7 @@ func (x *ConsentState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsentState.ProtoReflect.Descriptor instead.
 func (*ConsentState) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ConsentState) GetPurpose() string {
@@ -2158,7 +2419,7 @@ type BusyDay struct {
 
 func (x *BusyDay) Reset() {
 	*x = BusyDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2431,7 @@ func (x *BusyDay) String() string {
 func (*BusyDay) ProtoMessage() {}
 
 func (x *BusyDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[23]
+	mi := &file_footfall_v1_query_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2444,7 @@ func (x *BusyDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BusyDay.ProtoReflect.Descriptor instead.
 func (*BusyDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{23}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *BusyDay) GetDate() string {
@@ -2231,7 +2492,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2504,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[24]
+	mi := &file_footfall_v1_query_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2517,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{24}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Explanation) GetModel() string {
@@ -2323,7 +2584,7 @@ type ExplanationReason struct {
 
 func (x *ExplanationReason) Reset() {
 	*x = ExplanationReason{}
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2335,7 +2596,7 @@ func (x *ExplanationReason) String() string {
 func (*ExplanationReason) ProtoMessage() {}
 
 func (x *ExplanationReason) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[25]
+	mi := &file_footfall_v1_query_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2348,7 +2609,7 @@ func (x *ExplanationReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplanationReason.ProtoReflect.Descriptor instead.
 func (*ExplanationReason) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{25}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExplanationReason) GetTopic() string {
@@ -2392,7 +2653,7 @@ type ShoppingDay struct {
 
 func (x *ShoppingDay) Reset() {
 	*x = ShoppingDay{}
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2404,7 +2665,7 @@ func (x *ShoppingDay) String() string {
 func (*ShoppingDay) ProtoMessage() {}
 
 func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[26]
+	mi := &file_footfall_v1_query_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2417,7 +2678,7 @@ func (x *ShoppingDay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShoppingDay.ProtoReflect.Descriptor instead.
 func (*ShoppingDay) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{26}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ShoppingDay) GetAgeDays() float64 {
@@ -2482,7 +2743,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_footfall_v1_query_proto_msgTypes[27]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2755,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[27]
+	mi := &file_footfall_v1_query_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2768,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{27}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Score) GetModel() string {
@@ -2605,7 +2866,7 @@ type Lifetime struct {
 
 func (x *Lifetime) Reset() {
 	*x = Lifetime{}
-	mi := &file_footfall_v1_query_proto_msgTypes[28]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2617,7 +2878,7 @@ func (x *Lifetime) String() string {
 func (*Lifetime) ProtoMessage() {}
 
 func (x *Lifetime) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[28]
+	mi := &file_footfall_v1_query_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2630,7 +2891,7 @@ func (x *Lifetime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifetime.ProtoReflect.Descriptor instead.
 func (*Lifetime) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{28}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Lifetime) GetEvents() uint64 {
@@ -2750,7 +3011,7 @@ type BatchGetCustomersRequest struct {
 
 func (x *BatchGetCustomersRequest) Reset() {
 	*x = BatchGetCustomersRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[29]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +3023,7 @@ func (x *BatchGetCustomersRequest) String() string {
 func (*BatchGetCustomersRequest) ProtoMessage() {}
 
 func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[29]
+	mi := &file_footfall_v1_query_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +3036,7 @@ func (x *BatchGetCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersRequest.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{29}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *BatchGetCustomersRequest) GetCustomerIds() []string {
@@ -2805,7 +3066,7 @@ type BatchGetCustomersResponse struct {
 
 func (x *BatchGetCustomersResponse) Reset() {
 	*x = BatchGetCustomersResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[30]
+	mi := &file_footfall_v1_query_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2817,7 +3078,7 @@ func (x *BatchGetCustomersResponse) String() string {
 func (*BatchGetCustomersResponse) ProtoMessage() {}
 
 func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[30]
+	mi := &file_footfall_v1_query_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2830,7 +3091,7 @@ func (x *BatchGetCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetCustomersResponse.ProtoReflect.Descriptor instead.
 func (*BatchGetCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{30}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BatchGetCustomersResponse) GetCustomers() []*Customer {
@@ -2858,7 +3119,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[31]
+	mi := &file_footfall_v1_query_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2870,7 +3131,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[31]
+	mi := &file_footfall_v1_query_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2883,7 +3144,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{31}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetHistoryRequest) GetCustomerId() string {
@@ -2922,7 +3183,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_footfall_v1_query_proto_msgTypes[32]
+	mi := &file_footfall_v1_query_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2934,7 +3195,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[32]
+	mi := &file_footfall_v1_query_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2947,7 +3208,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{32}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *HistoryEntry) GetOffset() int64 {
@@ -3005,7 +3266,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_footfall_v1_query_proto_msgTypes[33]
+	mi := &file_footfall_v1_query_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3017,7 +3278,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[33]
+	mi := &file_footfall_v1_query_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3030,7 +3291,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{33}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetHistoryResponse) GetEntries() []*HistoryEntry {
@@ -3060,7 +3321,7 @@ type EraseCustomerRequest struct {
 
 func (x *EraseCustomerRequest) Reset() {
 	*x = EraseCustomerRequest{}
-	mi := &file_footfall_v1_query_proto_msgTypes[34]
+	mi := &file_footfall_v1_query_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3072,7 +3333,7 @@ func (x *EraseCustomerRequest) String() string {
 func (*EraseCustomerRequest) ProtoMessage() {}
 
 func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[34]
+	mi := &file_footfall_v1_query_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3085,7 +3346,7 @@ func (x *EraseCustomerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseCustomerRequest.ProtoReflect.Descriptor instead.
 func (*EraseCustomerRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{34}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *EraseCustomerRequest) GetCustomerId() string {
@@ -3126,7 +3387,7 @@ type EraseReceipt struct {
 
 func (x *EraseReceipt) Reset() {
 	*x = EraseReceipt{}
-	mi := &file_footfall_v1_query_proto_msgTypes[35]
+	mi := &file_footfall_v1_query_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3138,7 +3399,7 @@ func (x *EraseReceipt) String() string {
 func (*EraseReceipt) ProtoMessage() {}
 
 func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[35]
+	mi := &file_footfall_v1_query_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3151,7 +3412,7 @@ func (x *EraseReceipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseReceipt.ProtoReflect.Descriptor instead.
 func (*EraseReceipt) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{35}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *EraseReceipt) GetCustomerId() string {
@@ -3202,7 +3463,7 @@ type DataLocation struct {
 
 func (x *DataLocation) Reset() {
 	*x = DataLocation{}
-	mi := &file_footfall_v1_query_proto_msgTypes[36]
+	mi := &file_footfall_v1_query_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3214,7 +3475,7 @@ func (x *DataLocation) String() string {
 func (*DataLocation) ProtoMessage() {}
 
 func (x *DataLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_query_proto_msgTypes[36]
+	mi := &file_footfall_v1_query_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3227,7 +3488,7 @@ func (x *DataLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataLocation.ProtoReflect.Descriptor instead.
 func (*DataLocation) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_query_proto_rawDescGZIP(), []int{36}
+	return file_footfall_v1_query_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DataLocation) GetName() string {
@@ -3397,7 +3658,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"TextsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
-	"\t_computed\"\xda\x01\n" +
+	"\t_computed\"\xc2\x02\n" +
 	"\x14ListCustomersRequest\x12\x14\n" +
 	"\x05where\x18\x01 \x01(\tR\x05where\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\tR\x05order\x12\x14\n" +
@@ -3406,7 +3667,25 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x05count\x18\x05 \x01(\bR\x05count\x12\x16\n" +
 	"\x06guests\x18\x06 \x01(\bR\x06guests\x12\x1a\n" +
 	"\bunsorted\x18\a \x01(\bR\bunsorted\x12\"\n" +
-	"\rlikely_to_buy\x18\b \x01(\tR\vlikelyToBuy\"\xfe\x01\n" +
+	"\rlikely_to_buy\x18\b \x01(\tR\vlikelyToBuy\x12\x1a\n" +
+	"\baudience\x18\t \x01(\tR\baudience\x12\x16\n" +
+	"\x06search\x18\n" +
+	" \x01(\tR\x06search\x12\x18\n" +
+	"\aconsent\x18\v \x01(\tR\aconsent\x12\x18\n" +
+	"\acolumns\x18\f \x03(\tR\acolumns\"4\n" +
+	"\n" +
+	"ListColumn\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04type\x18\x02 \x01(\tR\x04type\"g\n" +
+	"\x16ExportCustomersRequest\x125\n" +
+	"\x04list\x18\x01 \x01(\v2!.footfall.v1.ListCustomersRequestR\x04list\x12\x16\n" +
+	"\x06format\x18\x02 \x01(\tR\x06format\"\x9e\x01\n" +
+	"\x17ExportCustomersResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1c\n" +
+	"\tcustomers\x18\x02 \x01(\x04R\tcustomers\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12!\n" +
+	"\ffragile_text\x18\x05 \x01(\tR\vfragileText\"\xb1\x02\n" +
 	"\x15ListCustomersResponse\x129\n" +
 	"\tcustomers\x18\x01 \x03(\v2\x1b.footfall.v1.ListedCustomerR\tcustomers\x12\x1b\n" +
 	"\tnext_page\x18\x02 \x01(\tR\bnextPage\x12\x19\n" +
@@ -3415,9 +3694,10 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12#\n" +
 	"\n" +
 	"population\x18\t \x01(\x04H\x01R\n" +
-	"population\x88\x01\x01B\b\n" +
+	"population\x88\x01\x01\x121\n" +
+	"\acolumns\x18\x06 \x03(\v2\x17.footfall.v1.ListColumnR\acolumnsB\b\n" +
 	"\x06_totalB\r\n" +
-	"\v_population\"\xba\x04\n" +
+	"\v_population\"\xd0\x04\n" +
 	"\x0eListedCustomer\x12\x1f\n" +
 	"\vcustomer_id\x18\x01 \x01(\tR\n" +
 	"customerId\x12?\n" +
@@ -3431,7 +3711,8 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x05texts\x18\t \x03(\v2&.footfall.v1.ListedCustomer.TextsEntryR\x05texts\x12\x19\n" +
 	"\x05order\x18\n" +
 	" \x01(\x01H\x00R\x05order\x88\x01\x01\x12\x1b\n" +
-	"\x06reason\x18\v \x01(\tH\x01R\x06reason\x88\x01\x01\x1a9\n" +
+	"\x06reason\x18\v \x01(\tH\x01R\x06reason\x88\x01\x01\x12\x14\n" +
+	"\x05cells\x18\f \x03(\tR\x05cells\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a8\n" +
@@ -3440,12 +3721,13 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
 	"\x06_orderB\t\n" +
-	"\a_reason\"A\n" +
+	"\a_reason\"_\n" +
 	"\n" +
 	"ListCursor\x12\x12\n" +
 	"\x04rank\x18\x01 \x01(\x01R\x04rank\x12\x1f\n" +
 	"\vcustomer_id\x18\x02 \x01(\tR\n" +
-	"customerId\"\xd1\x01\n" +
+	"customerId\x12\x1c\n" +
+	"\tcollation\x18\x03 \x01(\fR\tcollation\"\xd1\x01\n" +
 	"\x17SelectCustomersResponse\x129\n" +
 	"\tcustomers\x18\x01 \x03(\v2\x1b.footfall.v1.ListedCustomerR\tcustomers\x121\n" +
 	"\acursors\x18\x02 \x03(\v2\x17.footfall.v1.ListCursorR\acursors\x12\x12\n" +
@@ -3578,7 +3860,7 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"\bcontents\x18\x02 \x01(\tR\bcontents\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12#\n" +
 	"\rdeletion_date\x18\x04 \x01(\tR\fdeletionDate\x12\x16\n" +
-	"\x06action\x18\x05 \x01(\tR\x06action2\xa4\a\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action2\x84\b\n" +
 	"\x0fCustomerService\x12E\n" +
 	"\vGetCustomer\x12\x1f.footfall.v1.GetCustomerRequest\x1a\x15.footfall.v1.Customer\x12b\n" +
 	"\x11BatchGetCustomers\x12%.footfall.v1.BatchGetCustomersRequest\x1a&.footfall.v1.BatchGetCustomersResponse\x12M\n" +
@@ -3588,7 +3870,8 @@ const file_footfall_v1_query_proto_rawDesc = "" +
 	"ListOrders\x12\x1e.footfall.v1.ListOrdersRequest\x1a\x1f.footfall.v1.ListOrdersResponse\x12K\n" +
 	"\rGetFavourites\x12!.footfall.v1.GetFavouritesRequest\x1a\x17.footfall.v1.Favourites\x12H\n" +
 	"\tRecommend\x12\x1d.footfall.v1.RecommendRequest\x1a\x1c.footfall.v1.Recommendations\x12V\n" +
-	"\rListCustomers\x12!.footfall.v1.ListCustomersRequest\x1a\".footfall.v1.ListCustomersResponse\x12<\n" +
+	"\rListCustomers\x12!.footfall.v1.ListCustomersRequest\x1a\".footfall.v1.ListCustomersResponse\x12^\n" +
+	"\x0fExportCustomers\x12#.footfall.v1.ExportCustomersRequest\x1a$.footfall.v1.ExportCustomersResponse0\x01\x12<\n" +
 	"\bGetSales\x12\x1c.footfall.v1.GetSalesRequest\x1a\x12.footfall.v1.Sales\x129\n" +
 	"\aGetShop\x12\x1b.footfall.v1.GetShopRequest\x1a\x11.footfall.v1.Shop\x12P\n" +
 	"\vListReports\x12\x1f.footfall.v1.ListReportsRequest\x1a .footfall.v1.ListReportsResponse\x12?\n" +
@@ -3607,7 +3890,7 @@ func file_footfall_v1_query_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_query_proto_rawDescData
 }
 
-var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_footfall_v1_query_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_footfall_v1_query_proto_goTypes = []any{
 	(*GetCustomerRequest)(nil),        // 0: footfall.v1.GetCustomerRequest
 	(*AsOf)(nil),                      // 1: footfall.v1.AsOf
@@ -3622,121 +3905,128 @@ var file_footfall_v1_query_proto_goTypes = []any{
 	(*Forecast)(nil),                  // 10: footfall.v1.Forecast
 	(*Membership)(nil),                // 11: footfall.v1.Membership
 	(*ListCustomersRequest)(nil),      // 12: footfall.v1.ListCustomersRequest
-	(*ListCustomersResponse)(nil),     // 13: footfall.v1.ListCustomersResponse
-	(*ListedCustomer)(nil),            // 14: footfall.v1.ListedCustomer
-	(*ListCursor)(nil),                // 15: footfall.v1.ListCursor
-	(*SelectCustomersResponse)(nil),   // 16: footfall.v1.SelectCustomersResponse
-	(*GetSalesRequest)(nil),           // 17: footfall.v1.GetSalesRequest
-	(*Sales)(nil),                     // 18: footfall.v1.Sales
-	(*GetShopRequest)(nil),            // 19: footfall.v1.GetShopRequest
-	(*Shop)(nil),                      // 20: footfall.v1.Shop
-	(*DaySales)(nil),                  // 21: footfall.v1.DaySales
-	(*ConsentState)(nil),              // 22: footfall.v1.ConsentState
-	(*BusyDay)(nil),                   // 23: footfall.v1.BusyDay
-	(*Explanation)(nil),               // 24: footfall.v1.Explanation
-	(*ExplanationReason)(nil),         // 25: footfall.v1.ExplanationReason
-	(*ShoppingDay)(nil),               // 26: footfall.v1.ShoppingDay
-	(*Score)(nil),                     // 27: footfall.v1.Score
-	(*Lifetime)(nil),                  // 28: footfall.v1.Lifetime
-	(*BatchGetCustomersRequest)(nil),  // 29: footfall.v1.BatchGetCustomersRequest
-	(*BatchGetCustomersResponse)(nil), // 30: footfall.v1.BatchGetCustomersResponse
-	(*GetHistoryRequest)(nil),         // 31: footfall.v1.GetHistoryRequest
-	(*HistoryEntry)(nil),              // 32: footfall.v1.HistoryEntry
-	(*GetHistoryResponse)(nil),        // 33: footfall.v1.GetHistoryResponse
-	(*EraseCustomerRequest)(nil),      // 34: footfall.v1.EraseCustomerRequest
-	(*EraseReceipt)(nil),              // 35: footfall.v1.EraseReceipt
-	(*DataLocation)(nil),              // 36: footfall.v1.DataLocation
-	nil,                               // 37: footfall.v1.Customer.FeaturesEntry
-	nil,                               // 38: footfall.v1.Customer.AttributesEntry
-	nil,                               // 39: footfall.v1.Membership.ValuesEntry
-	nil,                               // 40: footfall.v1.Membership.TextsEntry
-	nil,                               // 41: footfall.v1.ListedCustomer.ValuesEntry
-	nil,                               // 42: footfall.v1.ListedCustomer.TextsEntry
-	nil,                               // 43: footfall.v1.Explanation.ContributionsEntry
-	(*timestamppb.Timestamp)(nil),     // 44: google.protobuf.Timestamp
-	(*Event)(nil),                     // 45: footfall.v1.Event
-	(*GetFavouritesRequest)(nil),      // 46: footfall.v1.GetFavouritesRequest
-	(*RecommendRequest)(nil),          // 47: footfall.v1.RecommendRequest
-	(*ListReportsRequest)(nil),        // 48: footfall.v1.ListReportsRequest
-	(*GetReportRequest)(nil),          // 49: footfall.v1.GetReportRequest
-	(*Favourites)(nil),                // 50: footfall.v1.Favourites
-	(*Recommendations)(nil),           // 51: footfall.v1.Recommendations
-	(*ListReportsResponse)(nil),       // 52: footfall.v1.ListReportsResponse
-	(*Report)(nil),                    // 53: footfall.v1.Report
+	(*ListColumn)(nil),                // 13: footfall.v1.ListColumn
+	(*ExportCustomersRequest)(nil),    // 14: footfall.v1.ExportCustomersRequest
+	(*ExportCustomersResponse)(nil),   // 15: footfall.v1.ExportCustomersResponse
+	(*ListCustomersResponse)(nil),     // 16: footfall.v1.ListCustomersResponse
+	(*ListedCustomer)(nil),            // 17: footfall.v1.ListedCustomer
+	(*ListCursor)(nil),                // 18: footfall.v1.ListCursor
+	(*SelectCustomersResponse)(nil),   // 19: footfall.v1.SelectCustomersResponse
+	(*GetSalesRequest)(nil),           // 20: footfall.v1.GetSalesRequest
+	(*Sales)(nil),                     // 21: footfall.v1.Sales
+	(*GetShopRequest)(nil),            // 22: footfall.v1.GetShopRequest
+	(*Shop)(nil),                      // 23: footfall.v1.Shop
+	(*DaySales)(nil),                  // 24: footfall.v1.DaySales
+	(*ConsentState)(nil),              // 25: footfall.v1.ConsentState
+	(*BusyDay)(nil),                   // 26: footfall.v1.BusyDay
+	(*Explanation)(nil),               // 27: footfall.v1.Explanation
+	(*ExplanationReason)(nil),         // 28: footfall.v1.ExplanationReason
+	(*ShoppingDay)(nil),               // 29: footfall.v1.ShoppingDay
+	(*Score)(nil),                     // 30: footfall.v1.Score
+	(*Lifetime)(nil),                  // 31: footfall.v1.Lifetime
+	(*BatchGetCustomersRequest)(nil),  // 32: footfall.v1.BatchGetCustomersRequest
+	(*BatchGetCustomersResponse)(nil), // 33: footfall.v1.BatchGetCustomersResponse
+	(*GetHistoryRequest)(nil),         // 34: footfall.v1.GetHistoryRequest
+	(*HistoryEntry)(nil),              // 35: footfall.v1.HistoryEntry
+	(*GetHistoryResponse)(nil),        // 36: footfall.v1.GetHistoryResponse
+	(*EraseCustomerRequest)(nil),      // 37: footfall.v1.EraseCustomerRequest
+	(*EraseReceipt)(nil),              // 38: footfall.v1.EraseReceipt
+	(*DataLocation)(nil),              // 39: footfall.v1.DataLocation
+	nil,                               // 40: footfall.v1.Customer.FeaturesEntry
+	nil,                               // 41: footfall.v1.Customer.AttributesEntry
+	nil,                               // 42: footfall.v1.Membership.ValuesEntry
+	nil,                               // 43: footfall.v1.Membership.TextsEntry
+	nil,                               // 44: footfall.v1.ListedCustomer.ValuesEntry
+	nil,                               // 45: footfall.v1.ListedCustomer.TextsEntry
+	nil,                               // 46: footfall.v1.Explanation.ContributionsEntry
+	(*timestamppb.Timestamp)(nil),     // 47: google.protobuf.Timestamp
+	(*Event)(nil),                     // 48: footfall.v1.Event
+	(*GetFavouritesRequest)(nil),      // 49: footfall.v1.GetFavouritesRequest
+	(*RecommendRequest)(nil),          // 50: footfall.v1.RecommendRequest
+	(*ListReportsRequest)(nil),        // 51: footfall.v1.ListReportsRequest
+	(*GetReportRequest)(nil),          // 52: footfall.v1.GetReportRequest
+	(*Favourites)(nil),                // 53: footfall.v1.Favourites
+	(*Recommendations)(nil),           // 54: footfall.v1.Recommendations
+	(*ListReportsResponse)(nil),       // 55: footfall.v1.ListReportsResponse
+	(*Report)(nil),                    // 56: footfall.v1.Report
 }
 var file_footfall_v1_query_proto_depIdxs = []int32{
-	44, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
-	44, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
+	47, // 0: footfall.v1.GetCustomerRequest.at:type_name -> google.protobuf.Timestamp
+	47, // 1: footfall.v1.AsOf.time:type_name -> google.protobuf.Timestamp
 	1,  // 2: footfall.v1.Customer.as_of:type_name -> footfall.v1.AsOf
-	44, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
-	37, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
-	26, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
-	27, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
-	28, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
-	38, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
-	24, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
-	22, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
-	23, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
+	47, // 3: footfall.v1.Customer.last_event_time:type_name -> google.protobuf.Timestamp
+	40, // 4: footfall.v1.Customer.features:type_name -> footfall.v1.Customer.FeaturesEntry
+	29, // 5: footfall.v1.Customer.sequence:type_name -> footfall.v1.ShoppingDay
+	30, // 6: footfall.v1.Customer.scores:type_name -> footfall.v1.Score
+	31, // 7: footfall.v1.Customer.lifetime:type_name -> footfall.v1.Lifetime
+	41, // 8: footfall.v1.Customer.attributes:type_name -> footfall.v1.Customer.AttributesEntry
+	27, // 9: footfall.v1.Customer.explanation:type_name -> footfall.v1.Explanation
+	25, // 10: footfall.v1.Customer.consents:type_name -> footfall.v1.ConsentState
+	26, // 11: footfall.v1.Customer.busy_days:type_name -> footfall.v1.BusyDay
 	11, // 12: footfall.v1.Customer.audiences:type_name -> footfall.v1.Membership
-	44, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
+	47, // 13: footfall.v1.Customer.next_evaluation:type_name -> google.protobuf.Timestamp
 	10, // 14: footfall.v1.Customer.next_year:type_name -> footfall.v1.Forecast
 	4,  // 15: footfall.v1.Customer.rhythm:type_name -> footfall.v1.Rhythm
 	5,  // 16: footfall.v1.Customer.cart:type_name -> footfall.v1.CartItem
 	3,  // 17: footfall.v1.Customer.return_forecast:type_name -> footfall.v1.ReturnForecast
 	8,  // 18: footfall.v1.ListOrdersResponse.orders:type_name -> footfall.v1.Order
-	44, // 19: footfall.v1.Order.time:type_name -> google.protobuf.Timestamp
+	47, // 19: footfall.v1.Order.time:type_name -> google.protobuf.Timestamp
 	9,  // 20: footfall.v1.Order.lines:type_name -> footfall.v1.OrderLine
-	44, // 21: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
-	39, // 22: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
-	40, // 23: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
-	14, // 24: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	44, // 25: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
-	41, // 26: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
-	42, // 27: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
-	14, // 28: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
-	15, // 29: footfall.v1.SelectCustomersResponse.cursors:type_name -> footfall.v1.ListCursor
-	21, // 30: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
-	44, // 31: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
-	44, // 32: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
-	43, // 33: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
-	25, // 34: footfall.v1.Explanation.reasons:type_name -> footfall.v1.ExplanationReason
-	44, // 35: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
-	44, // 36: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
-	2,  // 37: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
-	45, // 38: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
-	2,  // 39: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
-	32, // 40: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
-	44, // 41: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
-	36, // 42: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
-	0,  // 43: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
-	29, // 44: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
-	31, // 45: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
-	6,  // 46: footfall.v1.CustomerService.ListOrders:input_type -> footfall.v1.ListOrdersRequest
-	46, // 47: footfall.v1.CustomerService.GetFavourites:input_type -> footfall.v1.GetFavouritesRequest
-	47, // 48: footfall.v1.CustomerService.Recommend:input_type -> footfall.v1.RecommendRequest
-	12, // 49: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
-	17, // 50: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
-	19, // 51: footfall.v1.CustomerService.GetShop:input_type -> footfall.v1.GetShopRequest
-	48, // 52: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
-	49, // 53: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
-	34, // 54: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
-	2,  // 55: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
-	30, // 56: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
-	33, // 57: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
-	7,  // 58: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
-	50, // 59: footfall.v1.CustomerService.GetFavourites:output_type -> footfall.v1.Favourites
-	51, // 60: footfall.v1.CustomerService.Recommend:output_type -> footfall.v1.Recommendations
-	13, // 61: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
-	18, // 62: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
-	20, // 63: footfall.v1.CustomerService.GetShop:output_type -> footfall.v1.Shop
-	52, // 64: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
-	53, // 65: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
-	35, // 66: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
-	55, // [55:67] is the sub-list for method output_type
-	43, // [43:55] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	47, // 21: footfall.v1.Membership.since:type_name -> google.protobuf.Timestamp
+	42, // 22: footfall.v1.Membership.values:type_name -> footfall.v1.Membership.ValuesEntry
+	43, // 23: footfall.v1.Membership.texts:type_name -> footfall.v1.Membership.TextsEntry
+	12, // 24: footfall.v1.ExportCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
+	17, // 25: footfall.v1.ListCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
+	13, // 26: footfall.v1.ListCustomersResponse.columns:type_name -> footfall.v1.ListColumn
+	47, // 27: footfall.v1.ListedCustomer.last_purchase:type_name -> google.protobuf.Timestamp
+	44, // 28: footfall.v1.ListedCustomer.values:type_name -> footfall.v1.ListedCustomer.ValuesEntry
+	45, // 29: footfall.v1.ListedCustomer.texts:type_name -> footfall.v1.ListedCustomer.TextsEntry
+	17, // 30: footfall.v1.SelectCustomersResponse.customers:type_name -> footfall.v1.ListedCustomer
+	18, // 31: footfall.v1.SelectCustomersResponse.cursors:type_name -> footfall.v1.ListCursor
+	24, // 32: footfall.v1.Sales.days:type_name -> footfall.v1.DaySales
+	47, // 33: footfall.v1.ConsentState.until:type_name -> google.protobuf.Timestamp
+	47, // 34: footfall.v1.ConsentState.time:type_name -> google.protobuf.Timestamp
+	46, // 35: footfall.v1.Explanation.contributions:type_name -> footfall.v1.Explanation.ContributionsEntry
+	28, // 36: footfall.v1.Explanation.reasons:type_name -> footfall.v1.ExplanationReason
+	47, // 37: footfall.v1.Score.time:type_name -> google.protobuf.Timestamp
+	47, // 38: footfall.v1.BatchGetCustomersRequest.at:type_name -> google.protobuf.Timestamp
+	2,  // 39: footfall.v1.BatchGetCustomersResponse.customers:type_name -> footfall.v1.Customer
+	48, // 40: footfall.v1.HistoryEntry.event:type_name -> footfall.v1.Event
+	2,  // 41: footfall.v1.HistoryEntry.state:type_name -> footfall.v1.Customer
+	35, // 42: footfall.v1.GetHistoryResponse.entries:type_name -> footfall.v1.HistoryEntry
+	47, // 43: footfall.v1.EraseReceipt.erased:type_name -> google.protobuf.Timestamp
+	39, // 44: footfall.v1.EraseReceipt.locations:type_name -> footfall.v1.DataLocation
+	0,  // 45: footfall.v1.CustomerService.GetCustomer:input_type -> footfall.v1.GetCustomerRequest
+	32, // 46: footfall.v1.CustomerService.BatchGetCustomers:input_type -> footfall.v1.BatchGetCustomersRequest
+	34, // 47: footfall.v1.CustomerService.GetHistory:input_type -> footfall.v1.GetHistoryRequest
+	6,  // 48: footfall.v1.CustomerService.ListOrders:input_type -> footfall.v1.ListOrdersRequest
+	49, // 49: footfall.v1.CustomerService.GetFavourites:input_type -> footfall.v1.GetFavouritesRequest
+	50, // 50: footfall.v1.CustomerService.Recommend:input_type -> footfall.v1.RecommendRequest
+	12, // 51: footfall.v1.CustomerService.ListCustomers:input_type -> footfall.v1.ListCustomersRequest
+	14, // 52: footfall.v1.CustomerService.ExportCustomers:input_type -> footfall.v1.ExportCustomersRequest
+	20, // 53: footfall.v1.CustomerService.GetSales:input_type -> footfall.v1.GetSalesRequest
+	22, // 54: footfall.v1.CustomerService.GetShop:input_type -> footfall.v1.GetShopRequest
+	51, // 55: footfall.v1.CustomerService.ListReports:input_type -> footfall.v1.ListReportsRequest
+	52, // 56: footfall.v1.CustomerService.GetReport:input_type -> footfall.v1.GetReportRequest
+	37, // 57: footfall.v1.CustomerService.EraseCustomer:input_type -> footfall.v1.EraseCustomerRequest
+	2,  // 58: footfall.v1.CustomerService.GetCustomer:output_type -> footfall.v1.Customer
+	33, // 59: footfall.v1.CustomerService.BatchGetCustomers:output_type -> footfall.v1.BatchGetCustomersResponse
+	36, // 60: footfall.v1.CustomerService.GetHistory:output_type -> footfall.v1.GetHistoryResponse
+	7,  // 61: footfall.v1.CustomerService.ListOrders:output_type -> footfall.v1.ListOrdersResponse
+	53, // 62: footfall.v1.CustomerService.GetFavourites:output_type -> footfall.v1.Favourites
+	54, // 63: footfall.v1.CustomerService.Recommend:output_type -> footfall.v1.Recommendations
+	16, // 64: footfall.v1.CustomerService.ListCustomers:output_type -> footfall.v1.ListCustomersResponse
+	15, // 65: footfall.v1.CustomerService.ExportCustomers:output_type -> footfall.v1.ExportCustomersResponse
+	21, // 66: footfall.v1.CustomerService.GetSales:output_type -> footfall.v1.Sales
+	23, // 67: footfall.v1.CustomerService.GetShop:output_type -> footfall.v1.Shop
+	55, // 68: footfall.v1.CustomerService.ListReports:output_type -> footfall.v1.ListReportsResponse
+	56, // 69: footfall.v1.CustomerService.GetReport:output_type -> footfall.v1.Report
+	38, // 70: footfall.v1.CustomerService.EraseCustomer:output_type -> footfall.v1.EraseReceipt
+	58, // [58:71] is the sub-list for method output_type
+	45, // [45:58] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_query_proto_init() }
@@ -3749,16 +4039,16 @@ func file_footfall_v1_query_proto_init() {
 	file_footfall_v1_report_proto_init()
 	file_footfall_v1_query_proto_msgTypes[1].OneofWrappers = []any{}
 	file_footfall_v1_query_proto_msgTypes[11].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[13].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[14].OneofWrappers = []any{}
-	file_footfall_v1_query_proto_msgTypes[27].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[16].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[17].OneofWrappers = []any{}
+	file_footfall_v1_query_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_query_proto_rawDesc), len(file_footfall_v1_query_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

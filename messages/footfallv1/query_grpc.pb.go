@@ -26,6 +26,7 @@ const (
 	CustomerService_GetFavourites_FullMethodName     = "/footfall.v1.CustomerService/GetFavourites"
 	CustomerService_Recommend_FullMethodName         = "/footfall.v1.CustomerService/Recommend"
 	CustomerService_ListCustomers_FullMethodName     = "/footfall.v1.CustomerService/ListCustomers"
+	CustomerService_ExportCustomers_FullMethodName   = "/footfall.v1.CustomerService/ExportCustomers"
 	CustomerService_GetSales_FullMethodName          = "/footfall.v1.CustomerService/GetSales"
 	CustomerService_GetShop_FullMethodName           = "/footfall.v1.CustomerService/GetShop"
 	CustomerService_ListReports_FullMethodName       = "/footfall.v1.CustomerService/ListReports"
@@ -54,6 +55,9 @@ type CustomerServiceClient interface {
 	Recommend(ctx context.Context, in *RecommendRequest, opts ...grpc.CallOption) (*Recommendations, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(ctx context.Context, in *ListCustomersRequest, opts ...grpc.CallOption) (*ListCustomersResponse, error)
+	// ExportCustomers returns a whole list of customers as a file. It fails before the first
+	// response unless all shards have answered. Over HTTP it is GET /v1/customers:export.
+	ExportCustomers(ctx context.Context, in *ExportCustomersRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportCustomersResponse], error)
 	// GetSales returns orders and revenue by day, from the customers' current records. Days before
 	// today are recomputed every five minutes.
 	GetSales(ctx context.Context, in *GetSalesRequest, opts ...grpc.CallOption) (*Sales, error)
@@ -146,6 +150,25 @@ func (c *customerServiceClient) ListCustomers(ctx context.Context, in *ListCusto
 	return out, nil
 }
 
+func (c *customerServiceClient) ExportCustomers(ctx context.Context, in *ExportCustomersRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportCustomersResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &CustomerService_ServiceDesc.Streams[0], CustomerService_ExportCustomers_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ExportCustomersRequest, ExportCustomersResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CustomerService_ExportCustomersClient = grpc.ServerStreamingClient[ExportCustomersResponse]
+
 func (c *customerServiceClient) GetSales(ctx context.Context, in *GetSalesRequest, opts ...grpc.CallOption) (*Sales, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(Sales)
@@ -217,6 +240,9 @@ type CustomerServiceServer interface {
 	Recommend(context.Context, *RecommendRequest) (*Recommendations, error)
 	// ListCustomers lists the customers for whom an expression is true, on all nodes.
 	ListCustomers(context.Context, *ListCustomersRequest) (*ListCustomersResponse, error)
+	// ExportCustomers returns a whole list of customers as a file. It fails before the first
+	// response unless all shards have answered. Over HTTP it is GET /v1/customers:export.
+	ExportCustomers(*ExportCustomersRequest, grpc.ServerStreamingServer[ExportCustomersResponse]) error
 	// GetSales returns orders and revenue by day, from the customers' current records. Days before
 	// today are recomputed every five minutes.
 	GetSales(context.Context, *GetSalesRequest) (*Sales, error)
@@ -259,6 +285,9 @@ func (UnimplementedCustomerServiceServer) Recommend(context.Context, *RecommendR
 }
 func (UnimplementedCustomerServiceServer) ListCustomers(context.Context, *ListCustomersRequest) (*ListCustomersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListCustomers not implemented")
+}
+func (UnimplementedCustomerServiceServer) ExportCustomers(*ExportCustomersRequest, grpc.ServerStreamingServer[ExportCustomersResponse]) error {
+	return status.Error(codes.Unimplemented, "method ExportCustomers not implemented")
 }
 func (UnimplementedCustomerServiceServer) GetSales(context.Context, *GetSalesRequest) (*Sales, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetSales not implemented")
@@ -422,6 +451,17 @@ func _CustomerService_ListCustomers_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CustomerService_ExportCustomers_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ExportCustomersRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(CustomerServiceServer).ExportCustomers(m, &grpc.GenericServerStream[ExportCustomersRequest, ExportCustomersResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CustomerService_ExportCustomersServer = grpc.ServerStreamingServer[ExportCustomersResponse]
+
 func _CustomerService_GetSales_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetSalesRequest)
 	if err := dec(in); err != nil {
@@ -568,6 +608,12 @@ var CustomerService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _CustomerService_EraseCustomer_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "ExportCustomers",
+			Handler:       _CustomerService_ExportCustomers_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "footfall/v1/query.proto",
 }
