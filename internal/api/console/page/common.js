@@ -44,6 +44,17 @@ export function go(address) {
   else location.hash = address;
 }
 
+// confirmed asks before an action that is hard to take back.
+export function confirmed(question, text, action) {
+  return new Promise(resolve => {
+    const dialog = el('dialog', {ariaLabel: question, onclose() { dialog.remove(); resolve(dialog.returnValue === 'yes') }}, el('form', {method: 'dialog'},
+      el('h2', {}, question), el('p', {}, text),
+      el('p', {className: 'buttons'}, el('button', {value: 'yes'}, action), el('button', {className: 'quiet', autofocus: true}, 'Go back'))));
+    document.getElementById('main').append(dialog);
+    dialog.showModal();
+  });
+}
+
 // kinds are the things that have a page of their own, with the name of that page.
 export const kinds = {product: 'products', store: 'stores', brand: 'brands', category: 'categories', department: 'departments'};
 
@@ -84,8 +95,11 @@ export async function call(path, options) {
 }
 
 // download saves an API response as a file.
-export async function download(path, name) {
-  const link = el('a', {href: URL.createObjectURL(await (await request(path)).blob()), download: name});
+export async function download(path, name) { saveFile(await (await request(path)).blob(), name) }
+
+// saveFile hands a blob to the browser's downloads.
+export function saveFile(blob, name) {
+  const link = el('a', {href: URL.createObjectURL(blob), download: name});
   link.click();
   URL.revokeObjectURL(link.href);
 }
@@ -187,7 +201,8 @@ export function meter(value, className = '') {
 
 // table writes rows. A column is [title, value(row), class].
 export function table(caption, columns, rows) {
-  return el('div', {className: 'scroll'}, el('table', {},
+  // The keyboard must be able to scroll a wide table.
+  return el('div', {className: 'scroll', tabIndex: 0, role: 'group', ariaLabel: caption}, el('table', {},
     el('caption', {}, caption),
     el('thead', {}, el('tr', {}, columns.map(([title, , className = '']) => el('th', {scope: 'col', className}, title)))),
     el('tbody', {}, rows.map(row => el('tr', {}, columns.map(([, value, className = ''], i) =>

@@ -2,6 +2,7 @@
 import {columns} from './charts.js';
 import {ago, call, clock, day, el, link, meter, missing, money, number, path, period, plural, problem, repeat, share, shop, span, table, title, update, warnings} from './common.js';
 import {likes} from './likes.js';
+import {privacy} from './privacy.js';
 import {predictsReturn, returnChance} from './returns.js';
 import {loadHorizon, phrase, reasons, reasonsThen, ruleField} from './rule.js';
 
@@ -117,8 +118,14 @@ async function customer(id, signal) {
     if (err.code !== 'not_found') throw err;
     return [el('h1', {}, id), el('p', {className: 'empty'}, 'There is no customer with this ID. Upper and lower case matter, except in e-mail addresses.')];
   }
-  repeat(3, signal, refresh);
-  return [about, liked.element, bought.element, history];
+  const erased = new AbortController();
+  repeat(3, AbortSignal.any([signal, erased.signal]), refresh);
+  const page = el('div', {}, about, liked.element, bought.element, history, privacy(id, signal, receipt => {
+    erased.abort();
+    page.replaceChildren(...receipt);
+    scrollTo(0, 0);
+  }));
+  return [page];
 }
 
 // orderList shows a customer's orders page by page. refresh loads them again when version changes, because that reads the whole history.

@@ -1,5 +1,5 @@
 // Imports: send files, follow an upload from its preview to its result, and undo past imports. #/imports/ID is one upload.
-import {askForToken, call, clock, day, download, el, go, number, path, problem, shop, sleep, table} from './common.js';
+import {askForToken, call, clock, confirmed, day, download, el, go, number, path, problem, shop, sleep, table} from './common.js';
 import {days, exactMoney, preview, result, sentence} from './preview.js';
 
 const shownImports = 20;
@@ -34,17 +34,6 @@ function denied(err) {
     el('p', {}, sentence(err.message), ' An import changes your orders, so it needs the role ingest. Whoever runs Footfall can make you such a token:'),
     el('pre', {}, el('code', {}, 'footfall auth token NAME --roles read,ingest --file tokens.yaml')),
     el('p', {}, el('button', {onclick: () => askForToken('Enter a token with the role ingest.').then(() => go(location.hash), () => {})}, 'Enter another token')))];
-}
-
-// confirmed asks before an action that changes orders.
-function confirmed(question, text, action) {
-  return new Promise(resolve => {
-    const dialog = el('dialog', {ariaLabel: question, onclose() { dialog.remove(); resolve(dialog.returnValue === 'yes') }}, el('form', {method: 'dialog'},
-      el('h2', {}, question), el('p', {}, text),
-      el('p', {className: 'buttons'}, el('button', {value: 'yes'}, action), el('button', {className: 'quiet', autofocus: true}, 'Go back'))));
-    document.getElementById('main').append(dialog);
-    dialog.showModal();
-  });
 }
 
 // progressBar shows a step. Screen readers hear only when the step changes.

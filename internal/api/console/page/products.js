@@ -1,6 +1,7 @@
 // Products: a search, and a page for each product, store, brand, category and department.
 import {call, el, go, kinds, link, number, path, plural, problem, shop, table, title} from './common.js';
 import {likelyBuyers} from './customers.js';
+import {buyers} from './offers.js';
 import {choice, periodDays, periods} from './pickers.js';
 import {briefly, periodOf, result, run} from './results.js';
 
@@ -78,6 +79,7 @@ async function one(kind, id, query, signal) {
     el('div', {className: 'title'}, el('h1', {}, product?.name || (['product', 'store'].includes(kind) ? `${title(kind)} ${id}` : id)), el('label', {}, 'Sales of ', select)),
     el('p', {className: 'soft facts'}, el('span', {}, el('a', {href: `#/${kinds[kind]}`}, title(kinds[kind]))), product?.name && el('span', {}, `ID ${id}`), facts,
       kind === 'product' && !product && el('span', {}, 'Not in the catalogue'), product?.exclude_from_recommendations && el('span', {}, 'Left out of recommendations')),
+    buyers(kind, id, days, signal),
     ...await summaries([
       sales('Sales, against a year earlier', kind), sales('Sales over time', length > 120 ? 'month' : length > 40 ? 'week' : 'day'),
       ...reports.filter(r => r.name !== 'sales' && takes(r, kind)).map(r => ({name: r.name, heading: r.title, rows: takes(r, 'rows') && 5, parameters: {[kind]: id}})),
