@@ -70,6 +70,9 @@ http:
       get: /v1/audiences/{name}/comparison
     - selector: footfall.v1.AudienceService.ListDestinations
       get: /v1/destinations
+    - selector: footfall.v1.AudienceService.TestDestination
+      post: /v1/destinations/{name}:test
+      body: "*"
     - selector: footfall.v1.AudienceService.PauseDestination
       post: /v1/destinations/{name}:pause
       body: "*"

@@ -1112,7 +1112,7 @@ type Destination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the destination in the configuration.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// webhook or rabbitmq.
+	// webhook, rabbitmq, or the name of a mail tool: klaviyo, mailchimp or brevo.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The URL of the receiver, without credentials.
 	Url string `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`
@@ -1122,7 +1122,7 @@ type Destination struct {
 	Changes []string `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
 	// It gets only transitions with these causes. The default leaves out rule and import.
 	Causes []string `protobuf:"bytes,6,rep,name=causes,proto3" json:"causes,omitempty"`
-	// running, paused or failing.
+	// running, paused, throttled (the receiver has asked for fewer calls) or failing.
 	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	// The number of transitions that are not delivered yet, including transitions that the
 	// destination's filters will skip.
@@ -1141,8 +1141,19 @@ type Destination struct {
 	Lost uint64 `protobuf:"varint,14,opt,name=lost,proto3" json:"lost,omitempty"`
 	// Entries are sent only if the customer consents to this purpose; empty means no condition.
 	Purpose string `protobuf:"bytes,15,opt,name=purpose,proto3" json:"purpose,omitempty"`
-	// Entries that were not sent, by reason: no_consent, erased or merged.
-	Suppressed    map[string]uint64 `protobuf:"bytes,16,rep,name=suppressed,proto3" json:"suppressed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Entries that were not sent, by reason: no_consent, erased, merged, no_address (a mail tool needs
+	// an e-mail address) or ignored (the tool does not know the address, or has it in the list).
+	Suppressed map[string]uint64 `protobuf:"bytes,16,rep,name=suppressed,proto3" json:"suppressed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The customer's fields that are sent with each entry.
+	Fields []string `protobuf:"bytes,17,rep,name=fields,proto3" json:"fields,omitempty"`
+	// The maximum number of transitions in a call.
+	Batch uint32 `protobuf:"varint,18,opt,name=batch,proto3" json:"batch,omitempty"`
+	// The maximum rate of calls from the whole cluster, such as 150/min; empty means no limit.
+	Rate string `protobuf:"bytes,19,opt,name=rate,proto3" json:"rate,omitempty"`
+	// The maximum number of concurrent calls from the whole cluster; 0 means 32 from each node.
+	Connections uint32 `protobuf:"varint,20,opt,name=connections,proto3" json:"connections,omitempty"`
+	// When the latest failed call ended.
+	LastErrorTime *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=last_error_time,json=lastErrorTime,proto3" json:"last_error_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1289,6 +1300,159 @@ func (x *Destination) GetSuppressed() map[string]uint64 {
 	return nil
 }
 
+func (x *Destination) GetFields() []string {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
+}
+
+func (x *Destination) GetBatch() uint32 {
+	if x != nil {
+		return x.Batch
+	}
+	return 0
+}
+
+func (x *Destination) GetRate() string {
+	if x != nil {
+		return x.Rate
+	}
+	return ""
+}
+
+func (x *Destination) GetConnections() uint32 {
+	if x != nil {
+		return x.Connections
+	}
+	return 0
+}
+
+func (x *Destination) GetLastErrorTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastErrorTime
+	}
+	return nil
+}
+
+// TestDestinationRequest makes one call about an invented customer.
+type TestDestinationRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestDestinationRequest) Reset() {
+	*x = TestDestinationRequest{}
+	mi := &file_footfall_v1_audience_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestDestinationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestDestinationRequest) ProtoMessage() {}
+
+func (x *TestDestinationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_audience_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestDestinationRequest.ProtoReflect.Descriptor instead.
+func (*TestDestinationRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *TestDestinationRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// TestDestinationResponse is the result of a test call.
+type TestDestinationResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether the receiver accepted the call.
+	Accepted bool `protobuf:"varint,1,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	// Why it did not, without secrets.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// The duration of the call in seconds.
+	Seconds float64 `protobuf:"fixed64,3,opt,name=seconds,proto3" json:"seconds,omitempty"`
+	// The body of the call, as JSON.
+	Body          string `protobuf:"bytes,4,opt,name=body,proto3" json:"body,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestDestinationResponse) Reset() {
+	*x = TestDestinationResponse{}
+	mi := &file_footfall_v1_audience_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestDestinationResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestDestinationResponse) ProtoMessage() {}
+
+func (x *TestDestinationResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_audience_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestDestinationResponse.ProtoReflect.Descriptor instead.
+func (*TestDestinationResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *TestDestinationResponse) GetAccepted() bool {
+	if x != nil {
+		return x.Accepted
+	}
+	return false
+}
+
+func (x *TestDestinationResponse) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *TestDestinationResponse) GetSeconds() float64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+func (x *TestDestinationResponse) GetBody() string {
+	if x != nil {
+		return x.Body
+	}
+	return ""
+}
+
 type ListDestinationsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1297,7 +1461,7 @@ type ListDestinationsRequest struct {
 
 func (x *ListDestinationsRequest) Reset() {
 	*x = ListDestinationsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[16]
+	mi := &file_footfall_v1_audience_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1309,7 +1473,7 @@ func (x *ListDestinationsRequest) String() string {
 func (*ListDestinationsRequest) ProtoMessage() {}
 
 func (x *ListDestinationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[16]
+	mi := &file_footfall_v1_audience_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1322,7 +1486,7 @@ func (x *ListDestinationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDestinationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDestinationsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{18}
 }
 
 // ListDestinationsResponse has the status of all destinations.
@@ -1336,7 +1500,7 @@ type ListDestinationsResponse struct {
 
 func (x *ListDestinationsResponse) Reset() {
 	*x = ListDestinationsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[17]
+	mi := &file_footfall_v1_audience_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1348,7 +1512,7 @@ func (x *ListDestinationsResponse) String() string {
 func (*ListDestinationsResponse) ProtoMessage() {}
 
 func (x *ListDestinationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[17]
+	mi := &file_footfall_v1_audience_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1361,7 +1525,7 @@ func (x *ListDestinationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDestinationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDestinationsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListDestinationsResponse) GetDestinations() []*Destination {
@@ -1380,7 +1544,7 @@ type PauseDestinationRequest struct {
 
 func (x *PauseDestinationRequest) Reset() {
 	*x = PauseDestinationRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[18]
+	mi := &file_footfall_v1_audience_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1392,7 +1556,7 @@ func (x *PauseDestinationRequest) String() string {
 func (*PauseDestinationRequest) ProtoMessage() {}
 
 func (x *PauseDestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[18]
+	mi := &file_footfall_v1_audience_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1405,7 +1569,7 @@ func (x *PauseDestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDestinationRequest.ProtoReflect.Descriptor instead.
 func (*PauseDestinationRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PauseDestinationRequest) GetName() string {
@@ -1424,7 +1588,7 @@ type ResumeDestinationRequest struct {
 
 func (x *ResumeDestinationRequest) Reset() {
 	*x = ResumeDestinationRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[19]
+	mi := &file_footfall_v1_audience_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1600,7 @@ func (x *ResumeDestinationRequest) String() string {
 func (*ResumeDestinationRequest) ProtoMessage() {}
 
 func (x *ResumeDestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[19]
+	mi := &file_footfall_v1_audience_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1613,7 @@ func (x *ResumeDestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeDestinationRequest.ProtoReflect.Descriptor instead.
 func (*ResumeDestinationRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeDestinationRequest) GetName() string {
@@ -1471,7 +1635,7 @@ type ReplayDestinationRequest struct {
 
 func (x *ReplayDestinationRequest) Reset() {
 	*x = ReplayDestinationRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[20]
+	mi := &file_footfall_v1_audience_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1647,7 @@ func (x *ReplayDestinationRequest) String() string {
 func (*ReplayDestinationRequest) ProtoMessage() {}
 
 func (x *ReplayDestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[20]
+	mi := &file_footfall_v1_audience_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1660,7 @@ func (x *ReplayDestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDestinationRequest.ProtoReflect.Descriptor instead.
 func (*ReplayDestinationRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReplayDestinationRequest) GetName() string {
@@ -1524,7 +1688,7 @@ type ListFailedCallsRequest struct {
 
 func (x *ListFailedCallsRequest) Reset() {
 	*x = ListFailedCallsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[21]
+	mi := &file_footfall_v1_audience_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1536,7 +1700,7 @@ func (x *ListFailedCallsRequest) String() string {
 func (*ListFailedCallsRequest) ProtoMessage() {}
 
 func (x *ListFailedCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[21]
+	mi := &file_footfall_v1_audience_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1549,7 +1713,7 @@ func (x *ListFailedCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailedCallsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailedCallsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListFailedCallsRequest) GetName() string {
@@ -1581,7 +1745,7 @@ type ListFailedCallsResponse struct {
 
 func (x *ListFailedCallsResponse) Reset() {
 	*x = ListFailedCallsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[22]
+	mi := &file_footfall_v1_audience_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1757,7 @@ func (x *ListFailedCallsResponse) String() string {
 func (*ListFailedCallsResponse) ProtoMessage() {}
 
 func (x *ListFailedCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[22]
+	mi := &file_footfall_v1_audience_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1770,7 @@ func (x *ListFailedCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailedCallsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailedCallsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListFailedCallsResponse) GetCalls() []*FailedCall {
@@ -1647,7 +1811,7 @@ type FailedCall struct {
 
 func (x *FailedCall) Reset() {
 	*x = FailedCall{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[23]
+	mi := &file_footfall_v1_audience_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1823,7 @@ func (x *FailedCall) String() string {
 func (*FailedCall) ProtoMessage() {}
 
 func (x *FailedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[23]
+	mi := &file_footfall_v1_audience_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1836,7 @@ func (x *FailedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedCall.ProtoReflect.Descriptor instead.
 func (*FailedCall) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{23}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FailedCall) GetTransition() *Transition {
@@ -1715,7 +1879,7 @@ type RetryFailedCallsRequest struct {
 
 func (x *RetryFailedCallsRequest) Reset() {
 	*x = RetryFailedCallsRequest{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[24]
+	mi := &file_footfall_v1_audience_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1891,7 @@ func (x *RetryFailedCallsRequest) String() string {
 func (*RetryFailedCallsRequest) ProtoMessage() {}
 
 func (x *RetryFailedCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[24]
+	mi := &file_footfall_v1_audience_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1904,7 @@ func (x *RetryFailedCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryFailedCallsRequest.ProtoReflect.Descriptor instead.
 func (*RetryFailedCallsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{24}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RetryFailedCallsRequest) GetName() string {
@@ -1770,7 +1934,7 @@ type RetryFailedCallsResponse struct {
 
 func (x *RetryFailedCallsResponse) Reset() {
 	*x = RetryFailedCallsResponse{}
-	mi := &file_footfall_v1_audience_proto_msgTypes[25]
+	mi := &file_footfall_v1_audience_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1946,7 @@ func (x *RetryFailedCallsResponse) String() string {
 func (*RetryFailedCallsResponse) ProtoMessage() {}
 
 func (x *RetryFailedCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_audience_proto_msgTypes[25]
+	mi := &file_footfall_v1_audience_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1959,7 @@ func (x *RetryFailedCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryFailedCallsResponse.ProtoReflect.Descriptor instead.
 func (*RetryFailedCallsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{25}
+	return file_footfall_v1_audience_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RetryFailedCallsResponse) GetRetried() uint64 {
@@ -1900,7 +2064,7 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\x06others\x18\x04 \x01(\x01R\x06others\"M\n" +
 	"\x17WatchTransitionsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\tR\x05after\x12\x1c\n" +
-	"\taudiences\x18\x02 \x03(\tR\taudiences\"\x94\x04\n" +
+	"\taudiences\x18\x02 \x03(\tR\taudiences\"\xbc\x05\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
@@ -1921,10 +2085,22 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\apurpose\x18\x0f \x01(\tR\apurpose\x12H\n" +
 	"\n" +
 	"suppressed\x18\x10 \x03(\v2(.footfall.v1.Destination.SuppressedEntryR\n" +
-	"suppressed\x1a=\n" +
+	"suppressed\x12\x16\n" +
+	"\x06fields\x18\x11 \x03(\tR\x06fields\x12\x14\n" +
+	"\x05batch\x18\x12 \x01(\rR\x05batch\x12\x12\n" +
+	"\x04rate\x18\x13 \x01(\tR\x04rate\x12 \n" +
+	"\vconnections\x18\x14 \x01(\rR\vconnections\x12B\n" +
+	"\x0flast_error_time\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x1a=\n" +
 	"\x0fSuppressedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x19\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\",\n" +
+	"\x16TestDestinationRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"y\n" +
+	"\x17TestDestinationResponse\x12\x1a\n" +
+	"\baccepted\x18\x01 \x01(\bR\baccepted\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x18\n" +
+	"\aseconds\x18\x03 \x01(\x01R\aseconds\x12\x12\n" +
+	"\x04body\x18\x04 \x01(\tR\x04body\"\x19\n" +
 	"\x17ListDestinationsRequest\"X\n" +
 	"\x18ListDestinationsResponse\x12<\n" +
 	"\fdestinations\x18\x01 \x03(\v2\x18.footfall.v1.DestinationR\fdestinations\"-\n" +
@@ -1955,7 +2131,7 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\"N\n" +
 	"\x18RetryFailedCallsResponse\x12\x18\n" +
 	"\aretried\x18\x01 \x01(\x04R\aretried\x12\x18\n" +
-	"\amissing\x18\x02 \x03(\rR\amissing2\x8b\v\n" +
+	"\amissing\x18\x02 \x03(\rR\amissing2\xe9\v\n" +
 	"\x0fAudienceService\x12V\n" +
 	"\rListAudiences\x12!.footfall.v1.ListAudiencesRequest\x1a\".footfall.v1.ListAudiencesResponse\x12E\n" +
 	"\vGetAudience\x12\x1f.footfall.v1.GetAudienceRequest\x1a\x15.footfall.v1.Audience\x12G\n" +
@@ -1967,7 +2143,8 @@ const file_footfall_v1_audience_proto_rawDesc = "" +
 	"\x15ListAudienceCustomers\x12).footfall.v1.ListAudienceCustomersRequest\x1a\".footfall.v1.ListCustomersResponse\x12W\n" +
 	"\x0fCompareAudience\x12#.footfall.v1.CompareAudienceRequest\x1a\x1f.footfall.v1.AudienceComparison\x12a\n" +
 	"\x10WatchTransitions\x12$.footfall.v1.WatchTransitionsRequest\x1a%.footfall.v1.WatchTransitionsResponse0\x01\x12_\n" +
-	"\x10ListDestinations\x12$.footfall.v1.ListDestinationsRequest\x1a%.footfall.v1.ListDestinationsResponse\x12R\n" +
+	"\x10ListDestinations\x12$.footfall.v1.ListDestinationsRequest\x1a%.footfall.v1.ListDestinationsResponse\x12\\\n" +
+	"\x0fTestDestination\x12#.footfall.v1.TestDestinationRequest\x1a$.footfall.v1.TestDestinationResponse\x12R\n" +
 	"\x10PauseDestination\x12$.footfall.v1.PauseDestinationRequest\x1a\x18.footfall.v1.Destination\x12T\n" +
 	"\x11ResumeDestination\x12%.footfall.v1.ResumeDestinationRequest\x1a\x18.footfall.v1.Destination\x12T\n" +
 	"\x11ReplayDestination\x12%.footfall.v1.ReplayDestinationRequest\x1a\x18.footfall.v1.Destination\x12\\\n" +
@@ -1986,7 +2163,7 @@ func file_footfall_v1_audience_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_audience_proto_rawDescData
 }
 
-var file_footfall_v1_audience_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_footfall_v1_audience_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_footfall_v1_audience_proto_goTypes = []any{
 	(*Audience)(nil),                     // 0: footfall.v1.Audience
 	(*ListAudiencesRequest)(nil),         // 1: footfall.v1.ListAudiencesRequest
@@ -2004,76 +2181,81 @@ var file_footfall_v1_audience_proto_goTypes = []any{
 	(*ComparedTrait)(nil),                // 13: footfall.v1.ComparedTrait
 	(*WatchTransitionsRequest)(nil),      // 14: footfall.v1.WatchTransitionsRequest
 	(*Destination)(nil),                  // 15: footfall.v1.Destination
-	(*ListDestinationsRequest)(nil),      // 16: footfall.v1.ListDestinationsRequest
-	(*ListDestinationsResponse)(nil),     // 17: footfall.v1.ListDestinationsResponse
-	(*PauseDestinationRequest)(nil),      // 18: footfall.v1.PauseDestinationRequest
-	(*ResumeDestinationRequest)(nil),     // 19: footfall.v1.ResumeDestinationRequest
-	(*ReplayDestinationRequest)(nil),     // 20: footfall.v1.ReplayDestinationRequest
-	(*ListFailedCallsRequest)(nil),       // 21: footfall.v1.ListFailedCallsRequest
-	(*ListFailedCallsResponse)(nil),      // 22: footfall.v1.ListFailedCallsResponse
-	(*FailedCall)(nil),                   // 23: footfall.v1.FailedCall
-	(*RetryFailedCallsRequest)(nil),      // 24: footfall.v1.RetryFailedCallsRequest
-	(*RetryFailedCallsResponse)(nil),     // 25: footfall.v1.RetryFailedCallsResponse
-	nil,                                  // 26: footfall.v1.Destination.SuppressedEntry
-	(*timestamppb.Timestamp)(nil),        // 27: google.protobuf.Timestamp
-	(*ListedCustomer)(nil),               // 28: footfall.v1.ListedCustomer
-	(*Transition)(nil),                   // 29: footfall.v1.Transition
-	(*ConvertRuleRequest)(nil),           // 30: footfall.v1.ConvertRuleRequest
-	(*ListNamesRequest)(nil),             // 31: footfall.v1.ListNamesRequest
-	(*ConvertRuleResponse)(nil),          // 32: footfall.v1.ConvertRuleResponse
-	(*ListNamesResponse)(nil),            // 33: footfall.v1.ListNamesResponse
-	(*ListCustomersResponse)(nil),        // 34: footfall.v1.ListCustomersResponse
-	(*WatchTransitionsResponse)(nil),     // 35: footfall.v1.WatchTransitionsResponse
+	(*TestDestinationRequest)(nil),       // 16: footfall.v1.TestDestinationRequest
+	(*TestDestinationResponse)(nil),      // 17: footfall.v1.TestDestinationResponse
+	(*ListDestinationsRequest)(nil),      // 18: footfall.v1.ListDestinationsRequest
+	(*ListDestinationsResponse)(nil),     // 19: footfall.v1.ListDestinationsResponse
+	(*PauseDestinationRequest)(nil),      // 20: footfall.v1.PauseDestinationRequest
+	(*ResumeDestinationRequest)(nil),     // 21: footfall.v1.ResumeDestinationRequest
+	(*ReplayDestinationRequest)(nil),     // 22: footfall.v1.ReplayDestinationRequest
+	(*ListFailedCallsRequest)(nil),       // 23: footfall.v1.ListFailedCallsRequest
+	(*ListFailedCallsResponse)(nil),      // 24: footfall.v1.ListFailedCallsResponse
+	(*FailedCall)(nil),                   // 25: footfall.v1.FailedCall
+	(*RetryFailedCallsRequest)(nil),      // 26: footfall.v1.RetryFailedCallsRequest
+	(*RetryFailedCallsResponse)(nil),     // 27: footfall.v1.RetryFailedCallsResponse
+	nil,                                  // 28: footfall.v1.Destination.SuppressedEntry
+	(*timestamppb.Timestamp)(nil),        // 29: google.protobuf.Timestamp
+	(*ListedCustomer)(nil),               // 30: footfall.v1.ListedCustomer
+	(*Transition)(nil),                   // 31: footfall.v1.Transition
+	(*ConvertRuleRequest)(nil),           // 32: footfall.v1.ConvertRuleRequest
+	(*ListNamesRequest)(nil),             // 33: footfall.v1.ListNamesRequest
+	(*ConvertRuleResponse)(nil),          // 34: footfall.v1.ConvertRuleResponse
+	(*ListNamesResponse)(nil),            // 35: footfall.v1.ListNamesResponse
+	(*ListCustomersResponse)(nil),        // 36: footfall.v1.ListCustomersResponse
+	(*WatchTransitionsResponse)(nil),     // 37: footfall.v1.WatchTransitionsResponse
 }
 var file_footfall_v1_audience_proto_depIdxs = []int32{
-	27, // 0: footfall.v1.Audience.changed:type_name -> google.protobuf.Timestamp
+	29, // 0: footfall.v1.Audience.changed:type_name -> google.protobuf.Timestamp
 	0,  // 1: footfall.v1.ListAudiencesResponse.audiences:type_name -> footfall.v1.Audience
-	28, // 2: footfall.v1.TestAudienceResponse.examples:type_name -> footfall.v1.ListedCustomer
+	30, // 2: footfall.v1.TestAudienceResponse.examples:type_name -> footfall.v1.ListedCustomer
 	12, // 3: footfall.v1.AudienceComparison.measures:type_name -> footfall.v1.ComparedMeasure
 	13, // 4: footfall.v1.AudienceComparison.traits:type_name -> footfall.v1.ComparedTrait
-	26, // 5: footfall.v1.Destination.suppressed:type_name -> footfall.v1.Destination.SuppressedEntry
-	15, // 6: footfall.v1.ListDestinationsResponse.destinations:type_name -> footfall.v1.Destination
-	27, // 7: footfall.v1.ReplayDestinationRequest.since:type_name -> google.protobuf.Timestamp
-	23, // 8: footfall.v1.ListFailedCallsResponse.calls:type_name -> footfall.v1.FailedCall
-	29, // 9: footfall.v1.FailedCall.transition:type_name -> footfall.v1.Transition
-	27, // 10: footfall.v1.FailedCall.time:type_name -> google.protobuf.Timestamp
-	1,  // 11: footfall.v1.AudienceService.ListAudiences:input_type -> footfall.v1.ListAudiencesRequest
-	3,  // 12: footfall.v1.AudienceService.GetAudience:input_type -> footfall.v1.GetAudienceRequest
-	4,  // 13: footfall.v1.AudienceService.SaveAudience:input_type -> footfall.v1.SaveAudienceRequest
-	5,  // 14: footfall.v1.AudienceService.DeleteAudience:input_type -> footfall.v1.DeleteAudienceRequest
-	7,  // 15: footfall.v1.AudienceService.TestAudience:input_type -> footfall.v1.TestAudienceRequest
-	30, // 16: footfall.v1.AudienceService.ConvertRule:input_type -> footfall.v1.ConvertRuleRequest
-	31, // 17: footfall.v1.AudienceService.ListNames:input_type -> footfall.v1.ListNamesRequest
-	9,  // 18: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
-	10, // 19: footfall.v1.AudienceService.CompareAudience:input_type -> footfall.v1.CompareAudienceRequest
-	14, // 20: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
-	16, // 21: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
-	18, // 22: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
-	19, // 23: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
-	20, // 24: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
-	21, // 25: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
-	24, // 26: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
-	2,  // 27: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
-	0,  // 28: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
-	0,  // 29: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
-	6,  // 30: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
-	8,  // 31: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
-	32, // 32: footfall.v1.AudienceService.ConvertRule:output_type -> footfall.v1.ConvertRuleResponse
-	33, // 33: footfall.v1.AudienceService.ListNames:output_type -> footfall.v1.ListNamesResponse
-	34, // 34: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
-	11, // 35: footfall.v1.AudienceService.CompareAudience:output_type -> footfall.v1.AudienceComparison
-	35, // 36: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
-	17, // 37: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
-	15, // 38: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
-	15, // 39: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
-	15, // 40: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
-	22, // 41: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
-	25, // 42: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
-	27, // [27:43] is the sub-list for method output_type
-	11, // [11:27] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	28, // 5: footfall.v1.Destination.suppressed:type_name -> footfall.v1.Destination.SuppressedEntry
+	29, // 6: footfall.v1.Destination.last_error_time:type_name -> google.protobuf.Timestamp
+	15, // 7: footfall.v1.ListDestinationsResponse.destinations:type_name -> footfall.v1.Destination
+	29, // 8: footfall.v1.ReplayDestinationRequest.since:type_name -> google.protobuf.Timestamp
+	25, // 9: footfall.v1.ListFailedCallsResponse.calls:type_name -> footfall.v1.FailedCall
+	31, // 10: footfall.v1.FailedCall.transition:type_name -> footfall.v1.Transition
+	29, // 11: footfall.v1.FailedCall.time:type_name -> google.protobuf.Timestamp
+	1,  // 12: footfall.v1.AudienceService.ListAudiences:input_type -> footfall.v1.ListAudiencesRequest
+	3,  // 13: footfall.v1.AudienceService.GetAudience:input_type -> footfall.v1.GetAudienceRequest
+	4,  // 14: footfall.v1.AudienceService.SaveAudience:input_type -> footfall.v1.SaveAudienceRequest
+	5,  // 15: footfall.v1.AudienceService.DeleteAudience:input_type -> footfall.v1.DeleteAudienceRequest
+	7,  // 16: footfall.v1.AudienceService.TestAudience:input_type -> footfall.v1.TestAudienceRequest
+	32, // 17: footfall.v1.AudienceService.ConvertRule:input_type -> footfall.v1.ConvertRuleRequest
+	33, // 18: footfall.v1.AudienceService.ListNames:input_type -> footfall.v1.ListNamesRequest
+	9,  // 19: footfall.v1.AudienceService.ListAudienceCustomers:input_type -> footfall.v1.ListAudienceCustomersRequest
+	10, // 20: footfall.v1.AudienceService.CompareAudience:input_type -> footfall.v1.CompareAudienceRequest
+	14, // 21: footfall.v1.AudienceService.WatchTransitions:input_type -> footfall.v1.WatchTransitionsRequest
+	18, // 22: footfall.v1.AudienceService.ListDestinations:input_type -> footfall.v1.ListDestinationsRequest
+	16, // 23: footfall.v1.AudienceService.TestDestination:input_type -> footfall.v1.TestDestinationRequest
+	20, // 24: footfall.v1.AudienceService.PauseDestination:input_type -> footfall.v1.PauseDestinationRequest
+	21, // 25: footfall.v1.AudienceService.ResumeDestination:input_type -> footfall.v1.ResumeDestinationRequest
+	22, // 26: footfall.v1.AudienceService.ReplayDestination:input_type -> footfall.v1.ReplayDestinationRequest
+	23, // 27: footfall.v1.AudienceService.ListFailedCalls:input_type -> footfall.v1.ListFailedCallsRequest
+	26, // 28: footfall.v1.AudienceService.RetryFailedCalls:input_type -> footfall.v1.RetryFailedCallsRequest
+	2,  // 29: footfall.v1.AudienceService.ListAudiences:output_type -> footfall.v1.ListAudiencesResponse
+	0,  // 30: footfall.v1.AudienceService.GetAudience:output_type -> footfall.v1.Audience
+	0,  // 31: footfall.v1.AudienceService.SaveAudience:output_type -> footfall.v1.Audience
+	6,  // 32: footfall.v1.AudienceService.DeleteAudience:output_type -> footfall.v1.DeleteAudienceResponse
+	8,  // 33: footfall.v1.AudienceService.TestAudience:output_type -> footfall.v1.TestAudienceResponse
+	34, // 34: footfall.v1.AudienceService.ConvertRule:output_type -> footfall.v1.ConvertRuleResponse
+	35, // 35: footfall.v1.AudienceService.ListNames:output_type -> footfall.v1.ListNamesResponse
+	36, // 36: footfall.v1.AudienceService.ListAudienceCustomers:output_type -> footfall.v1.ListCustomersResponse
+	11, // 37: footfall.v1.AudienceService.CompareAudience:output_type -> footfall.v1.AudienceComparison
+	37, // 38: footfall.v1.AudienceService.WatchTransitions:output_type -> footfall.v1.WatchTransitionsResponse
+	19, // 39: footfall.v1.AudienceService.ListDestinations:output_type -> footfall.v1.ListDestinationsResponse
+	17, // 40: footfall.v1.AudienceService.TestDestination:output_type -> footfall.v1.TestDestinationResponse
+	15, // 41: footfall.v1.AudienceService.PauseDestination:output_type -> footfall.v1.Destination
+	15, // 42: footfall.v1.AudienceService.ResumeDestination:output_type -> footfall.v1.Destination
+	15, // 43: footfall.v1.AudienceService.ReplayDestination:output_type -> footfall.v1.Destination
+	24, // 44: footfall.v1.AudienceService.ListFailedCalls:output_type -> footfall.v1.ListFailedCallsResponse
+	27, // 45: footfall.v1.AudienceService.RetryFailedCalls:output_type -> footfall.v1.RetryFailedCallsResponse
+	29, // [29:46] is the sub-list for method output_type
+	12, // [12:29] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_footfall_v1_audience_proto_init() }
@@ -2091,7 +2273,7 @@ func file_footfall_v1_audience_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_audience_proto_rawDesc), len(file_footfall_v1_audience_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -30,6 +30,7 @@ const (
 	AudienceService_CompareAudience_FullMethodName       = "/footfall.v1.AudienceService/CompareAudience"
 	AudienceService_WatchTransitions_FullMethodName      = "/footfall.v1.AudienceService/WatchTransitions"
 	AudienceService_ListDestinations_FullMethodName      = "/footfall.v1.AudienceService/ListDestinations"
+	AudienceService_TestDestination_FullMethodName       = "/footfall.v1.AudienceService/TestDestination"
 	AudienceService_PauseDestination_FullMethodName      = "/footfall.v1.AudienceService/PauseDestination"
 	AudienceService_ResumeDestination_FullMethodName     = "/footfall.v1.AudienceService/ResumeDestination"
 	AudienceService_ReplayDestination_FullMethodName     = "/footfall.v1.AudienceService/ReplayDestination"
@@ -65,6 +66,8 @@ type AudienceServiceClient interface {
 	WatchTransitions(ctx context.Context, in *WatchTransitionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchTransitionsResponse], error)
 	// ListDestinations returns the state and lag of each destination.
 	ListDestinations(ctx context.Context, in *ListDestinationsRequest, opts ...grpc.CallOption) (*ListDestinationsResponse, error)
+	// TestDestination makes one call about an invented customer, also while the destination is paused.
+	TestDestination(ctx context.Context, in *TestDestinationRequest, opts ...grpc.CallOption) (*TestDestinationResponse, error)
 	// PauseDestination stops the calls to a destination. Its transitions wait.
 	PauseDestination(ctx context.Context, in *PauseDestinationRequest, opts ...grpc.CallOption) (*Destination, error)
 	// ResumeDestination resumes the calls to a destination.
@@ -204,6 +207,16 @@ func (c *audienceServiceClient) ListDestinations(ctx context.Context, in *ListDe
 	return out, nil
 }
 
+func (c *audienceServiceClient) TestDestination(ctx context.Context, in *TestDestinationRequest, opts ...grpc.CallOption) (*TestDestinationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TestDestinationResponse)
+	err := c.cc.Invoke(ctx, AudienceService_TestDestination_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *audienceServiceClient) PauseDestination(ctx context.Context, in *PauseDestinationRequest, opts ...grpc.CallOption) (*Destination, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(Destination)
@@ -282,6 +295,8 @@ type AudienceServiceServer interface {
 	WatchTransitions(*WatchTransitionsRequest, grpc.ServerStreamingServer[WatchTransitionsResponse]) error
 	// ListDestinations returns the state and lag of each destination.
 	ListDestinations(context.Context, *ListDestinationsRequest) (*ListDestinationsResponse, error)
+	// TestDestination makes one call about an invented customer, also while the destination is paused.
+	TestDestination(context.Context, *TestDestinationRequest) (*TestDestinationResponse, error)
 	// PauseDestination stops the calls to a destination. Its transitions wait.
 	PauseDestination(context.Context, *PauseDestinationRequest) (*Destination, error)
 	// ResumeDestination resumes the calls to a destination.
@@ -334,6 +349,9 @@ func (UnimplementedAudienceServiceServer) WatchTransitions(*WatchTransitionsRequ
 }
 func (UnimplementedAudienceServiceServer) ListDestinations(context.Context, *ListDestinationsRequest) (*ListDestinationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListDestinations not implemented")
+}
+func (UnimplementedAudienceServiceServer) TestDestination(context.Context, *TestDestinationRequest) (*TestDestinationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TestDestination not implemented")
 }
 func (UnimplementedAudienceServiceServer) PauseDestination(context.Context, *PauseDestinationRequest) (*Destination, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseDestination not implemented")
@@ -562,6 +580,24 @@ func _AudienceService_ListDestinations_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AudienceService_TestDestination_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TestDestinationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AudienceServiceServer).TestDestination(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AudienceService_TestDestination_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AudienceServiceServer).TestDestination(ctx, req.(*TestDestinationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AudienceService_PauseDestination_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PauseDestinationRequest)
 	if err := dec(in); err != nil {
@@ -698,6 +734,10 @@ var AudienceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListDestinations",
 			Handler:    _AudienceService_ListDestinations_Handler,
+		},
+		{
+			MethodName: "TestDestination",
+			Handler:    _AudienceService_TestDestination_Handler,
 		},
 		{
 			MethodName: "PauseDestination",

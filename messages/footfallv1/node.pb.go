@@ -22,6 +22,96 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type PermitCallRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the destination; set in the first request.
+	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
+	// The delay that the receiver has asked for, in milliseconds; set in the last request.
+	DelayMs       int64 `protobuf:"varint,2,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PermitCallRequest) Reset() {
+	*x = PermitCallRequest{}
+	mi := &file_footfall_v1_node_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PermitCallRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PermitCallRequest) ProtoMessage() {}
+
+func (x *PermitCallRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PermitCallRequest.ProtoReflect.Descriptor instead.
+func (*PermitCallRequest) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *PermitCallRequest) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *PermitCallRequest) GetDelayMs() int64 {
+	if x != nil {
+		return x.DelayMs
+	}
+	return 0
+}
+
+type PermitCallResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PermitCallResponse) Reset() {
+	*x = PermitCallResponse{}
+	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PermitCallResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PermitCallResponse) ProtoMessage() {}
+
+func (x *PermitCallResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PermitCallResponse.ProtoReflect.Descriptor instead.
+func (*PermitCallResponse) Descriptor() ([]byte, []int) {
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
 type SelectCustomersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -37,7 +127,7 @@ type SelectCustomersRequest struct {
 
 func (x *SelectCustomersRequest) Reset() {
 	*x = SelectCustomersRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[0]
+	mi := &file_footfall_v1_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -49,7 +139,7 @@ func (x *SelectCustomersRequest) String() string {
 func (*SelectCustomersRequest) ProtoMessage() {}
 
 func (x *SelectCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[0]
+	mi := &file_footfall_v1_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -62,7 +152,7 @@ func (x *SelectCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelectCustomersRequest.ProtoReflect.Descriptor instead.
 func (*SelectCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{0}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SelectCustomersRequest) GetShard() uint32 {
@@ -102,7 +192,7 @@ type CountCampaignsRequest struct {
 
 func (x *CountCampaignsRequest) Reset() {
 	*x = CountCampaignsRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +204,7 @@ func (x *CountCampaignsRequest) String() string {
 func (*CountCampaignsRequest) ProtoMessage() {}
 
 func (x *CountCampaignsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[1]
+	mi := &file_footfall_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +217,7 @@ func (x *CountCampaignsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCampaignsRequest.ProtoReflect.Descriptor instead.
 func (*CountCampaignsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CountCampaignsRequest) GetShard() uint32 {
@@ -147,7 +237,7 @@ type CountCampaignsResponse struct {
 
 func (x *CountCampaignsResponse) Reset() {
 	*x = CountCampaignsResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -159,7 +249,7 @@ func (x *CountCampaignsResponse) String() string {
 func (*CountCampaignsResponse) ProtoMessage() {}
 
 func (x *CountCampaignsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[2]
+	mi := &file_footfall_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -172,7 +262,7 @@ func (x *CountCampaignsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCampaignsResponse.ProtoReflect.Descriptor instead.
 func (*CountCampaignsResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CountCampaignsResponse) GetCounts() map[string]*CampaignCounts {
@@ -194,7 +284,7 @@ type ExportShardRequest struct {
 
 func (x *ExportShardRequest) Reset() {
 	*x = ExportShardRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -206,7 +296,7 @@ func (x *ExportShardRequest) String() string {
 func (*ExportShardRequest) ProtoMessage() {}
 
 func (x *ExportShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[3]
+	mi := &file_footfall_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -219,7 +309,7 @@ func (x *ExportShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportShardRequest.ProtoReflect.Descriptor instead.
 func (*ExportShardRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ExportShardRequest) GetShard() uint32 {
@@ -258,7 +348,7 @@ type ExportShardResponse struct {
 
 func (x *ExportShardResponse) Reset() {
 	*x = ExportShardResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -270,7 +360,7 @@ func (x *ExportShardResponse) String() string {
 func (*ExportShardResponse) ProtoMessage() {}
 
 func (x *ExportShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[4]
+	mi := &file_footfall_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -283,7 +373,7 @@ func (x *ExportShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportShardResponse.ProtoReflect.Descriptor instead.
 func (*ExportShardResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ExportShardResponse) GetRestart() bool {
@@ -327,7 +417,7 @@ type ProfileShardRequest struct {
 
 func (x *ProfileShardRequest) Reset() {
 	*x = ProfileShardRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +429,7 @@ func (x *ProfileShardRequest) String() string {
 func (*ProfileShardRequest) ProtoMessage() {}
 
 func (x *ProfileShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[5]
+	mi := &file_footfall_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +442,7 @@ func (x *ProfileShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileShardRequest.ProtoReflect.Descriptor instead.
 func (*ProfileShardRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProfileShardRequest) GetShard() uint32 {
@@ -395,7 +485,7 @@ type ProfileShardResponse struct {
 
 func (x *ProfileShardResponse) Reset() {
 	*x = ProfileShardResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -407,7 +497,7 @@ func (x *ProfileShardResponse) String() string {
 func (*ProfileShardResponse) ProtoMessage() {}
 
 func (x *ProfileShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[6]
+	mi := &file_footfall_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -420,7 +510,7 @@ func (x *ProfileShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileShardResponse.ProtoReflect.Descriptor instead.
 func (*ProfileShardResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ProfileShardResponse) GetMembers() *GroupProfile {
@@ -459,7 +549,7 @@ type GroupProfile struct {
 
 func (x *GroupProfile) Reset() {
 	*x = GroupProfile{}
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -471,7 +561,7 @@ func (x *GroupProfile) String() string {
 func (*GroupProfile) ProtoMessage() {}
 
 func (x *GroupProfile) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[7]
+	mi := &file_footfall_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -484,7 +574,7 @@ func (x *GroupProfile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupProfile.ProtoReflect.Descriptor instead.
 func (*GroupProfile) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupProfile) GetCustomers() uint64 {
@@ -524,7 +614,7 @@ type SamplePurchasesRequest struct {
 
 func (x *SamplePurchasesRequest) Reset() {
 	*x = SamplePurchasesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -536,7 +626,7 @@ func (x *SamplePurchasesRequest) String() string {
 func (*SamplePurchasesRequest) ProtoMessage() {}
 
 func (x *SamplePurchasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[8]
+	mi := &file_footfall_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -549,7 +639,7 @@ func (x *SamplePurchasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SamplePurchasesRequest.ProtoReflect.Descriptor instead.
 func (*SamplePurchasesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SamplePurchasesRequest) GetShard() uint32 {
@@ -569,7 +659,7 @@ type SamplePurchasesResponse struct {
 
 func (x *SamplePurchasesResponse) Reset() {
 	*x = SamplePurchasesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -581,7 +671,7 @@ func (x *SamplePurchasesResponse) String() string {
 func (*SamplePurchasesResponse) ProtoMessage() {}
 
 func (x *SamplePurchasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[9]
+	mi := &file_footfall_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -594,7 +684,7 @@ func (x *SamplePurchasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SamplePurchasesResponse.ProtoReflect.Descriptor instead.
 func (*SamplePurchasesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SamplePurchasesResponse) GetSample() []byte {
@@ -613,7 +703,7 @@ type GetShardSalesRequest struct {
 
 func (x *GetShardSalesRequest) Reset() {
 	*x = GetShardSalesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +715,7 @@ func (x *GetShardSalesRequest) String() string {
 func (*GetShardSalesRequest) ProtoMessage() {}
 
 func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[10]
+	mi := &file_footfall_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +728,7 @@ func (x *GetShardSalesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesRequest.ProtoReflect.Descriptor instead.
 func (*GetShardSalesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetShardSalesRequest) GetShard() uint32 {
@@ -660,7 +750,7 @@ type GetShardSalesResponse struct {
 
 func (x *GetShardSalesResponse) Reset() {
 	*x = GetShardSalesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -672,7 +762,7 @@ func (x *GetShardSalesResponse) String() string {
 func (*GetShardSalesResponse) ProtoMessage() {}
 
 func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[11]
+	mi := &file_footfall_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -685,7 +775,7 @@ func (x *GetShardSalesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetShardSalesResponse.ProtoReflect.Descriptor instead.
 func (*GetShardSalesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetShardSalesResponse) GetDays() []*ShardDaySales {
@@ -716,7 +806,7 @@ type ShardDaySales struct {
 
 func (x *ShardDaySales) Reset() {
 	*x = ShardDaySales{}
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -728,7 +818,7 @@ func (x *ShardDaySales) String() string {
 func (*ShardDaySales) ProtoMessage() {}
 
 func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[12]
+	mi := &file_footfall_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -741,7 +831,7 @@ func (x *ShardDaySales) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDaySales.ProtoReflect.Descriptor instead.
 func (*ShardDaySales) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ShardDaySales) GetDay() int32 {
@@ -792,7 +882,7 @@ type GetReportPartRequest struct {
 
 func (x *GetReportPartRequest) Reset() {
 	*x = GetReportPartRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -804,7 +894,7 @@ func (x *GetReportPartRequest) String() string {
 func (*GetReportPartRequest) ProtoMessage() {}
 
 func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[13]
+	mi := &file_footfall_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -817,7 +907,7 @@ func (x *GetReportPartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReportPartRequest.ProtoReflect.Descriptor instead.
 func (*GetReportPartRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetReportPartRequest) GetReport() string {
@@ -889,7 +979,7 @@ type ReportPart struct {
 
 func (x *ReportPart) Reset() {
 	*x = ReportPart{}
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +991,7 @@ func (x *ReportPart) String() string {
 func (*ReportPart) ProtoMessage() {}
 
 func (x *ReportPart) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[14]
+	mi := &file_footfall_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +1004,7 @@ func (x *ReportPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPart.ProtoReflect.Descriptor instead.
 func (*ReportPart) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportPart) GetShards() []uint32 {
@@ -969,7 +1059,7 @@ type FindNamesRequest struct {
 
 func (x *FindNamesRequest) Reset() {
 	*x = FindNamesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -981,7 +1071,7 @@ func (x *FindNamesRequest) String() string {
 func (*FindNamesRequest) ProtoMessage() {}
 
 func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[15]
+	mi := &file_footfall_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -994,7 +1084,7 @@ func (x *FindNamesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesRequest.ProtoReflect.Descriptor instead.
 func (*FindNamesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FindNamesRequest) GetNames() []*RuleName {
@@ -1023,7 +1113,7 @@ type RuleName struct {
 
 func (x *RuleName) Reset() {
 	*x = RuleName{}
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1125,7 @@ func (x *RuleName) String() string {
 func (*RuleName) ProtoMessage() {}
 
 func (x *RuleName) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[16]
+	mi := &file_footfall_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1138,7 @@ func (x *RuleName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleName.ProtoReflect.Descriptor instead.
 func (*RuleName) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RuleName) GetKind() string {
@@ -1077,7 +1167,7 @@ type FindNamesResponse struct {
 
 func (x *FindNamesResponse) Reset() {
 	*x = FindNamesResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1089,7 +1179,7 @@ func (x *FindNamesResponse) String() string {
 func (*FindNamesResponse) ProtoMessage() {}
 
 func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[17]
+	mi := &file_footfall_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1102,7 +1192,7 @@ func (x *FindNamesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNamesResponse.ProtoReflect.Descriptor instead.
 func (*FindNamesResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FindNamesResponse) GetShards() []uint32 {
@@ -1128,7 +1218,7 @@ type ReadTransitionsRequest struct {
 
 func (x *ReadTransitionsRequest) Reset() {
 	*x = ReadTransitionsRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1230,7 @@ func (x *ReadTransitionsRequest) String() string {
 func (*ReadTransitionsRequest) ProtoMessage() {}
 
 func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[18]
+	mi := &file_footfall_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1243,7 @@ func (x *ReadTransitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTransitionsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTransitionsRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReadTransitionsRequest) GetAfter() []*TransitionPosition {
@@ -1175,7 +1265,7 @@ type AwaitRelayRequest struct {
 
 func (x *AwaitRelayRequest) Reset() {
 	*x = AwaitRelayRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1187,7 +1277,7 @@ func (x *AwaitRelayRequest) String() string {
 func (*AwaitRelayRequest) ProtoMessage() {}
 
 func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[19]
+	mi := &file_footfall_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1200,7 +1290,7 @@ func (x *AwaitRelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRelayRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AwaitRelayRequest) GetShard() uint32 {
@@ -1239,7 +1329,7 @@ type AwaitRelayResponse struct {
 
 func (x *AwaitRelayResponse) Reset() {
 	*x = AwaitRelayResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[20]
+	mi := &file_footfall_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1251,7 +1341,7 @@ func (x *AwaitRelayResponse) String() string {
 func (*AwaitRelayResponse) ProtoMessage() {}
 
 func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[20]
+	mi := &file_footfall_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1264,7 +1354,7 @@ func (x *AwaitRelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRelayResponse.ProtoReflect.Descriptor instead.
 func (*AwaitRelayResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AwaitRelayResponse) GetOutcome() string {
@@ -1311,7 +1401,7 @@ type NoteRejectedRequest struct {
 
 func (x *NoteRejectedRequest) Reset() {
 	*x = NoteRejectedRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[21]
+	mi := &file_footfall_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1413,7 @@ func (x *NoteRejectedRequest) String() string {
 func (*NoteRejectedRequest) ProtoMessage() {}
 
 func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[21]
+	mi := &file_footfall_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1426,7 @@ func (x *NoteRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedRequest.ProtoReflect.Descriptor instead.
 func (*NoteRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *NoteRejectedRequest) GetEvents() []*RejectedEvent {
@@ -1354,7 +1444,7 @@ type NoteRejectedResponse struct {
 
 func (x *NoteRejectedResponse) Reset() {
 	*x = NoteRejectedResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[22]
+	mi := &file_footfall_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1456,7 @@ func (x *NoteRejectedResponse) String() string {
 func (*NoteRejectedResponse) ProtoMessage() {}
 
 func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[22]
+	mi := &file_footfall_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1469,7 @@ func (x *NoteRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRejectedResponse.ProtoReflect.Descriptor instead.
 func (*NoteRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 type RejectedEvent struct {
@@ -1394,7 +1484,7 @@ type RejectedEvent struct {
 
 func (x *RejectedEvent) Reset() {
 	*x = RejectedEvent{}
-	mi := &file_footfall_v1_node_proto_msgTypes[23]
+	mi := &file_footfall_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1496,7 @@ func (x *RejectedEvent) String() string {
 func (*RejectedEvent) ProtoMessage() {}
 
 func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[23]
+	mi := &file_footfall_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1509,7 @@ func (x *RejectedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedEvent.ProtoReflect.Descriptor instead.
 func (*RejectedEvent) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RejectedEvent) GetCustomerId() string {
@@ -1463,7 +1553,7 @@ type PrepareShardRequest struct {
 
 func (x *PrepareShardRequest) Reset() {
 	*x = PrepareShardRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[24]
+	mi := &file_footfall_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1565,7 @@ func (x *PrepareShardRequest) String() string {
 func (*PrepareShardRequest) ProtoMessage() {}
 
 func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[24]
+	mi := &file_footfall_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1578,7 @@ func (x *PrepareShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardRequest.ProtoReflect.Descriptor instead.
 func (*PrepareShardRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{24}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PrepareShardRequest) GetShard() uint32 {
@@ -1520,7 +1610,7 @@ type PrepareShardResponse struct {
 
 func (x *PrepareShardResponse) Reset() {
 	*x = PrepareShardResponse{}
-	mi := &file_footfall_v1_node_proto_msgTypes[25]
+	mi := &file_footfall_v1_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1532,7 +1622,7 @@ func (x *PrepareShardResponse) String() string {
 func (*PrepareShardResponse) ProtoMessage() {}
 
 func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[25]
+	mi := &file_footfall_v1_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1545,7 +1635,7 @@ func (x *PrepareShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareShardResponse.ProtoReflect.Descriptor instead.
 func (*PrepareShardResponse) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{25}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{27}
 }
 
 type GetLogRulesRequest struct {
@@ -1556,7 +1646,7 @@ type GetLogRulesRequest struct {
 
 func (x *GetLogRulesRequest) Reset() {
 	*x = GetLogRulesRequest{}
-	mi := &file_footfall_v1_node_proto_msgTypes[26]
+	mi := &file_footfall_v1_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1658,7 @@ func (x *GetLogRulesRequest) String() string {
 func (*GetLogRulesRequest) ProtoMessage() {}
 
 func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[26]
+	mi := &file_footfall_v1_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1671,7 @@ func (x *GetLogRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetLogRulesRequest) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{26}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{28}
 }
 
 // LogRules are the rules of a log at its end.
@@ -1597,7 +1687,7 @@ type LogRules struct {
 
 func (x *LogRules) Reset() {
 	*x = LogRules{}
-	mi := &file_footfall_v1_node_proto_msgTypes[27]
+	mi := &file_footfall_v1_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1699,7 @@ func (x *LogRules) String() string {
 func (*LogRules) ProtoMessage() {}
 
 func (x *LogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_footfall_v1_node_proto_msgTypes[27]
+	mi := &file_footfall_v1_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1712,7 @@ func (x *LogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRules.ProtoReflect.Descriptor instead.
 func (*LogRules) Descriptor() ([]byte, []int) {
-	return file_footfall_v1_node_proto_rawDescGZIP(), []int{27}
+	return file_footfall_v1_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogRules) GetRules() *Rules {
@@ -1643,7 +1733,11 @@ var File_footfall_v1_node_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16footfall/v1/node.proto\x12\vfootfall.v1\x1a\x1afootfall/v1/campaign.proto\x1a\x19footfall/v1/control.proto\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb0\x01\n" +
+	"\x16footfall/v1/node.proto\x12\vfootfall.v1\x1a\x1afootfall/v1/campaign.proto\x1a\x19footfall/v1/control.proto\x1a\x17footfall/v1/query.proto\x1a\x1cfootfall/v1/transition.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"P\n" +
+	"\x11PermitCallRequest\x12 \n" +
+	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x19\n" +
+	"\bdelay_ms\x18\x02 \x01(\x03R\adelayMs\"\x14\n" +
+	"\x12PermitCallResponse\"\xb0\x01\n" +
 	"\x16SelectCustomersRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x125\n" +
 	"\x04list\x18\x02 \x01(\v2!.footfall.v1.ListCustomersRequestR\x04list\x12\x1a\n" +
@@ -1762,14 +1856,16 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x12GetLogRulesRequest\"Q\n" +
 	"\bLogRules\x12(\n" +
 	"\x05rules\x18\x01 \x01(\v2\x12.footfall.v1.RulesR\x05rules\x12\x1b\n" +
-	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xdc\b\n" +
+	"\tlast_tick\x18\x02 \x01(\tR\blastTick2\xaf\t\n" +
 	"\vNodeService\x12S\n" +
 	"\fNoteRejected\x12 .footfall.v1.NoteRejectedRequest\x1a!.footfall.v1.NoteRejectedResponse\x12E\n" +
 	"\vGetLogRules\x12\x1f.footfall.v1.GetLogRulesRequest\x1a\x15.footfall.v1.LogRules\x12S\n" +
 	"\fPrepareShard\x12 .footfall.v1.PrepareShardRequest\x1a!.footfall.v1.PrepareShardResponse\x12M\n" +
 	"\n" +
 	"AwaitRelay\x12\x1e.footfall.v1.AwaitRelayRequest\x1a\x1f.footfall.v1.AwaitRelayResponse\x12\\\n" +
-	"\x0fReadTransitions\x12#.footfall.v1.ReadTransitionsRequest\x1a$.footfall.v1.ReadTransitionsResponse\x12\\\n" +
+	"\x0fReadTransitions\x12#.footfall.v1.ReadTransitionsRequest\x1a$.footfall.v1.ReadTransitionsResponse\x12Q\n" +
+	"\n" +
+	"PermitCall\x12\x1e.footfall.v1.PermitCallRequest\x1a\x1f.footfall.v1.PermitCallResponse(\x010\x01\x12\\\n" +
 	"\x0fSelectCustomers\x12#.footfall.v1.SelectCustomersRequest\x1a$.footfall.v1.SelectCustomersResponse\x12R\n" +
 	"\vExportShard\x12\x1f.footfall.v1.ExportShardRequest\x1a .footfall.v1.ExportShardResponse0\x01\x12S\n" +
 	"\fProfileShard\x12 .footfall.v1.ProfileShardRequest\x1a!.footfall.v1.ProfileShardResponse\x12V\n" +
@@ -1791,95 +1887,99 @@ func file_footfall_v1_node_proto_rawDescGZIP() []byte {
 	return file_footfall_v1_node_proto_rawDescData
 }
 
-var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_footfall_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_footfall_v1_node_proto_goTypes = []any{
-	(*SelectCustomersRequest)(nil),  // 0: footfall.v1.SelectCustomersRequest
-	(*CountCampaignsRequest)(nil),   // 1: footfall.v1.CountCampaignsRequest
-	(*CountCampaignsResponse)(nil),  // 2: footfall.v1.CountCampaignsResponse
-	(*ExportShardRequest)(nil),      // 3: footfall.v1.ExportShardRequest
-	(*ExportShardResponse)(nil),     // 4: footfall.v1.ExportShardResponse
-	(*ProfileShardRequest)(nil),     // 5: footfall.v1.ProfileShardRequest
-	(*ProfileShardResponse)(nil),    // 6: footfall.v1.ProfileShardResponse
-	(*GroupProfile)(nil),            // 7: footfall.v1.GroupProfile
-	(*SamplePurchasesRequest)(nil),  // 8: footfall.v1.SamplePurchasesRequest
-	(*SamplePurchasesResponse)(nil), // 9: footfall.v1.SamplePurchasesResponse
-	(*GetShardSalesRequest)(nil),    // 10: footfall.v1.GetShardSalesRequest
-	(*GetShardSalesResponse)(nil),   // 11: footfall.v1.GetShardSalesResponse
-	(*ShardDaySales)(nil),           // 12: footfall.v1.ShardDaySales
-	(*GetReportPartRequest)(nil),    // 13: footfall.v1.GetReportPartRequest
-	(*ReportPart)(nil),              // 14: footfall.v1.ReportPart
-	(*FindNamesRequest)(nil),        // 15: footfall.v1.FindNamesRequest
-	(*RuleName)(nil),                // 16: footfall.v1.RuleName
-	(*FindNamesResponse)(nil),       // 17: footfall.v1.FindNamesResponse
-	(*ReadTransitionsRequest)(nil),  // 18: footfall.v1.ReadTransitionsRequest
-	(*AwaitRelayRequest)(nil),       // 19: footfall.v1.AwaitRelayRequest
-	(*AwaitRelayResponse)(nil),      // 20: footfall.v1.AwaitRelayResponse
-	(*NoteRejectedRequest)(nil),     // 21: footfall.v1.NoteRejectedRequest
-	(*NoteRejectedResponse)(nil),    // 22: footfall.v1.NoteRejectedResponse
-	(*RejectedEvent)(nil),           // 23: footfall.v1.RejectedEvent
-	(*PrepareShardRequest)(nil),     // 24: footfall.v1.PrepareShardRequest
-	(*PrepareShardResponse)(nil),    // 25: footfall.v1.PrepareShardResponse
-	(*GetLogRulesRequest)(nil),      // 26: footfall.v1.GetLogRulesRequest
-	(*LogRules)(nil),                // 27: footfall.v1.LogRules
-	nil,                             // 28: footfall.v1.CountCampaignsResponse.CountsEntry
-	nil,                             // 29: footfall.v1.GroupProfile.TraitsEntry
-	nil,                             // 30: footfall.v1.GetReportPartRequest.ParametersEntry
-	nil,                             // 31: footfall.v1.GetReportPartRequest.InputsEntry
-	(*ListCustomersRequest)(nil),    // 32: footfall.v1.ListCustomersRequest
-	(*ListCursor)(nil),              // 33: footfall.v1.ListCursor
-	(*ExportCustomersRequest)(nil),  // 34: footfall.v1.ExportCustomersRequest
-	(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
-	(*TransitionPosition)(nil),      // 36: footfall.v1.TransitionPosition
-	(*Rules)(nil),                   // 37: footfall.v1.Rules
-	(*CampaignCounts)(nil),          // 38: footfall.v1.CampaignCounts
-	(*ReadTransitionsResponse)(nil), // 39: footfall.v1.ReadTransitionsResponse
-	(*SelectCustomersResponse)(nil), // 40: footfall.v1.SelectCustomersResponse
+	(*PermitCallRequest)(nil),       // 0: footfall.v1.PermitCallRequest
+	(*PermitCallResponse)(nil),      // 1: footfall.v1.PermitCallResponse
+	(*SelectCustomersRequest)(nil),  // 2: footfall.v1.SelectCustomersRequest
+	(*CountCampaignsRequest)(nil),   // 3: footfall.v1.CountCampaignsRequest
+	(*CountCampaignsResponse)(nil),  // 4: footfall.v1.CountCampaignsResponse
+	(*ExportShardRequest)(nil),      // 5: footfall.v1.ExportShardRequest
+	(*ExportShardResponse)(nil),     // 6: footfall.v1.ExportShardResponse
+	(*ProfileShardRequest)(nil),     // 7: footfall.v1.ProfileShardRequest
+	(*ProfileShardResponse)(nil),    // 8: footfall.v1.ProfileShardResponse
+	(*GroupProfile)(nil),            // 9: footfall.v1.GroupProfile
+	(*SamplePurchasesRequest)(nil),  // 10: footfall.v1.SamplePurchasesRequest
+	(*SamplePurchasesResponse)(nil), // 11: footfall.v1.SamplePurchasesResponse
+	(*GetShardSalesRequest)(nil),    // 12: footfall.v1.GetShardSalesRequest
+	(*GetShardSalesResponse)(nil),   // 13: footfall.v1.GetShardSalesResponse
+	(*ShardDaySales)(nil),           // 14: footfall.v1.ShardDaySales
+	(*GetReportPartRequest)(nil),    // 15: footfall.v1.GetReportPartRequest
+	(*ReportPart)(nil),              // 16: footfall.v1.ReportPart
+	(*FindNamesRequest)(nil),        // 17: footfall.v1.FindNamesRequest
+	(*RuleName)(nil),                // 18: footfall.v1.RuleName
+	(*FindNamesResponse)(nil),       // 19: footfall.v1.FindNamesResponse
+	(*ReadTransitionsRequest)(nil),  // 20: footfall.v1.ReadTransitionsRequest
+	(*AwaitRelayRequest)(nil),       // 21: footfall.v1.AwaitRelayRequest
+	(*AwaitRelayResponse)(nil),      // 22: footfall.v1.AwaitRelayResponse
+	(*NoteRejectedRequest)(nil),     // 23: footfall.v1.NoteRejectedRequest
+	(*NoteRejectedResponse)(nil),    // 24: footfall.v1.NoteRejectedResponse
+	(*RejectedEvent)(nil),           // 25: footfall.v1.RejectedEvent
+	(*PrepareShardRequest)(nil),     // 26: footfall.v1.PrepareShardRequest
+	(*PrepareShardResponse)(nil),    // 27: footfall.v1.PrepareShardResponse
+	(*GetLogRulesRequest)(nil),      // 28: footfall.v1.GetLogRulesRequest
+	(*LogRules)(nil),                // 29: footfall.v1.LogRules
+	nil,                             // 30: footfall.v1.CountCampaignsResponse.CountsEntry
+	nil,                             // 31: footfall.v1.GroupProfile.TraitsEntry
+	nil,                             // 32: footfall.v1.GetReportPartRequest.ParametersEntry
+	nil,                             // 33: footfall.v1.GetReportPartRequest.InputsEntry
+	(*ListCustomersRequest)(nil),    // 34: footfall.v1.ListCustomersRequest
+	(*ListCursor)(nil),              // 35: footfall.v1.ListCursor
+	(*ExportCustomersRequest)(nil),  // 36: footfall.v1.ExportCustomersRequest
+	(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
+	(*TransitionPosition)(nil),      // 38: footfall.v1.TransitionPosition
+	(*Rules)(nil),                   // 39: footfall.v1.Rules
+	(*CampaignCounts)(nil),          // 40: footfall.v1.CampaignCounts
+	(*ReadTransitionsResponse)(nil), // 41: footfall.v1.ReadTransitionsResponse
+	(*SelectCustomersResponse)(nil), // 42: footfall.v1.SelectCustomersResponse
 }
 var file_footfall_v1_node_proto_depIdxs = []int32{
-	32, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
-	33, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
-	28, // 2: footfall.v1.CountCampaignsResponse.counts:type_name -> footfall.v1.CountCampaignsResponse.CountsEntry
-	34, // 3: footfall.v1.ExportShardRequest.export:type_name -> footfall.v1.ExportCustomersRequest
-	7,  // 4: footfall.v1.ProfileShardResponse.members:type_name -> footfall.v1.GroupProfile
-	7,  // 5: footfall.v1.ProfileShardResponse.others:type_name -> footfall.v1.GroupProfile
-	29, // 6: footfall.v1.GroupProfile.traits:type_name -> footfall.v1.GroupProfile.TraitsEntry
-	12, // 7: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
-	30, // 8: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
-	31, // 9: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
-	35, // 10: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
-	16, // 11: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
-	36, // 12: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
-	23, // 13: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
-	37, // 14: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
-	38, // 15: footfall.v1.CountCampaignsResponse.CountsEntry.value:type_name -> footfall.v1.CampaignCounts
-	21, // 16: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
-	26, // 17: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
-	24, // 18: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
-	19, // 19: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
-	18, // 20: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
-	0,  // 21: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
-	3,  // 22: footfall.v1.NodeService.ExportShard:input_type -> footfall.v1.ExportShardRequest
-	5,  // 23: footfall.v1.NodeService.ProfileShard:input_type -> footfall.v1.ProfileShardRequest
-	10, // 24: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
-	1,  // 25: footfall.v1.NodeService.CountCampaigns:input_type -> footfall.v1.CountCampaignsRequest
-	8,  // 26: footfall.v1.NodeService.SamplePurchases:input_type -> footfall.v1.SamplePurchasesRequest
-	13, // 27: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
-	15, // 28: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
-	22, // 29: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
-	27, // 30: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
-	25, // 31: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
-	20, // 32: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
-	39, // 33: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
-	40, // 34: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
-	4,  // 35: footfall.v1.NodeService.ExportShard:output_type -> footfall.v1.ExportShardResponse
-	6,  // 36: footfall.v1.NodeService.ProfileShard:output_type -> footfall.v1.ProfileShardResponse
-	11, // 37: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
-	2,  // 38: footfall.v1.NodeService.CountCampaigns:output_type -> footfall.v1.CountCampaignsResponse
-	9,  // 39: footfall.v1.NodeService.SamplePurchases:output_type -> footfall.v1.SamplePurchasesResponse
-	14, // 40: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
-	17, // 41: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
-	29, // [29:42] is the sub-list for method output_type
-	16, // [16:29] is the sub-list for method input_type
+	34, // 0: footfall.v1.SelectCustomersRequest.list:type_name -> footfall.v1.ListCustomersRequest
+	35, // 1: footfall.v1.SelectCustomersRequest.after:type_name -> footfall.v1.ListCursor
+	30, // 2: footfall.v1.CountCampaignsResponse.counts:type_name -> footfall.v1.CountCampaignsResponse.CountsEntry
+	36, // 3: footfall.v1.ExportShardRequest.export:type_name -> footfall.v1.ExportCustomersRequest
+	9,  // 4: footfall.v1.ProfileShardResponse.members:type_name -> footfall.v1.GroupProfile
+	9,  // 5: footfall.v1.ProfileShardResponse.others:type_name -> footfall.v1.GroupProfile
+	31, // 6: footfall.v1.GroupProfile.traits:type_name -> footfall.v1.GroupProfile.TraitsEntry
+	14, // 7: footfall.v1.GetShardSalesResponse.days:type_name -> footfall.v1.ShardDaySales
+	32, // 8: footfall.v1.GetReportPartRequest.parameters:type_name -> footfall.v1.GetReportPartRequest.ParametersEntry
+	33, // 9: footfall.v1.GetReportPartRequest.inputs:type_name -> footfall.v1.GetReportPartRequest.InputsEntry
+	37, // 10: footfall.v1.ReportPart.complete_until:type_name -> google.protobuf.Timestamp
+	18, // 11: footfall.v1.FindNamesRequest.names:type_name -> footfall.v1.RuleName
+	38, // 12: footfall.v1.ReadTransitionsRequest.after:type_name -> footfall.v1.TransitionPosition
+	25, // 13: footfall.v1.NoteRejectedRequest.events:type_name -> footfall.v1.RejectedEvent
+	39, // 14: footfall.v1.LogRules.rules:type_name -> footfall.v1.Rules
+	40, // 15: footfall.v1.CountCampaignsResponse.CountsEntry.value:type_name -> footfall.v1.CampaignCounts
+	23, // 16: footfall.v1.NodeService.NoteRejected:input_type -> footfall.v1.NoteRejectedRequest
+	28, // 17: footfall.v1.NodeService.GetLogRules:input_type -> footfall.v1.GetLogRulesRequest
+	26, // 18: footfall.v1.NodeService.PrepareShard:input_type -> footfall.v1.PrepareShardRequest
+	21, // 19: footfall.v1.NodeService.AwaitRelay:input_type -> footfall.v1.AwaitRelayRequest
+	20, // 20: footfall.v1.NodeService.ReadTransitions:input_type -> footfall.v1.ReadTransitionsRequest
+	0,  // 21: footfall.v1.NodeService.PermitCall:input_type -> footfall.v1.PermitCallRequest
+	2,  // 22: footfall.v1.NodeService.SelectCustomers:input_type -> footfall.v1.SelectCustomersRequest
+	5,  // 23: footfall.v1.NodeService.ExportShard:input_type -> footfall.v1.ExportShardRequest
+	7,  // 24: footfall.v1.NodeService.ProfileShard:input_type -> footfall.v1.ProfileShardRequest
+	12, // 25: footfall.v1.NodeService.GetShardSales:input_type -> footfall.v1.GetShardSalesRequest
+	3,  // 26: footfall.v1.NodeService.CountCampaigns:input_type -> footfall.v1.CountCampaignsRequest
+	10, // 27: footfall.v1.NodeService.SamplePurchases:input_type -> footfall.v1.SamplePurchasesRequest
+	15, // 28: footfall.v1.NodeService.GetReportPart:input_type -> footfall.v1.GetReportPartRequest
+	17, // 29: footfall.v1.NodeService.FindNames:input_type -> footfall.v1.FindNamesRequest
+	24, // 30: footfall.v1.NodeService.NoteRejected:output_type -> footfall.v1.NoteRejectedResponse
+	29, // 31: footfall.v1.NodeService.GetLogRules:output_type -> footfall.v1.LogRules
+	27, // 32: footfall.v1.NodeService.PrepareShard:output_type -> footfall.v1.PrepareShardResponse
+	22, // 33: footfall.v1.NodeService.AwaitRelay:output_type -> footfall.v1.AwaitRelayResponse
+	41, // 34: footfall.v1.NodeService.ReadTransitions:output_type -> footfall.v1.ReadTransitionsResponse
+	1,  // 35: footfall.v1.NodeService.PermitCall:output_type -> footfall.v1.PermitCallResponse
+	42, // 36: footfall.v1.NodeService.SelectCustomers:output_type -> footfall.v1.SelectCustomersResponse
+	6,  // 37: footfall.v1.NodeService.ExportShard:output_type -> footfall.v1.ExportShardResponse
+	8,  // 38: footfall.v1.NodeService.ProfileShard:output_type -> footfall.v1.ProfileShardResponse
+	13, // 39: footfall.v1.NodeService.GetShardSales:output_type -> footfall.v1.GetShardSalesResponse
+	4,  // 40: footfall.v1.NodeService.CountCampaigns:output_type -> footfall.v1.CountCampaignsResponse
+	11, // 41: footfall.v1.NodeService.SamplePurchases:output_type -> footfall.v1.SamplePurchasesResponse
+	16, // 42: footfall.v1.NodeService.GetReportPart:output_type -> footfall.v1.ReportPart
+	19, // 43: footfall.v1.NodeService.FindNames:output_type -> footfall.v1.FindNamesResponse
+	30, // [30:44] is the sub-list for method output_type
+	16, // [16:30] is the sub-list for method input_type
 	16, // [16:16] is the sub-list for extension type_name
 	16, // [16:16] is the sub-list for extension extendee
 	0,  // [0:16] is the sub-list for field type_name
@@ -1900,7 +2000,7 @@ func file_footfall_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_footfall_v1_node_proto_rawDesc), len(file_footfall_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	NodeService_PrepareShard_FullMethodName    = "/footfall.v1.NodeService/PrepareShard"
 	NodeService_AwaitRelay_FullMethodName      = "/footfall.v1.NodeService/AwaitRelay"
 	NodeService_ReadTransitions_FullMethodName = "/footfall.v1.NodeService/ReadTransitions"
+	NodeService_PermitCall_FullMethodName      = "/footfall.v1.NodeService/PermitCall"
 	NodeService_SelectCustomers_FullMethodName = "/footfall.v1.NodeService/SelectCustomers"
 	NodeService_ExportShard_FullMethodName     = "/footfall.v1.NodeService/ExportShard"
 	NodeService_ProfileShard_FullMethodName    = "/footfall.v1.NodeService/ProfileShard"
@@ -53,6 +54,9 @@ type NodeServiceClient interface {
 	// ReadTransitions returns transitions of shards that the called node owns. If there are none, it
 	// waits for them for a short time.
 	ReadTransitions(ctx context.Context, in *ReadTransitionsRequest, opts ...grpc.CallOption) (*ReadTransitionsResponse, error)
+	// PermitCall enforces the limits of a destination for the cluster. The owner of shard 0 answers
+	// the first request when a call may begin. The permit lasts until either side ends the stream.
+	PermitCall(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PermitCallRequest, PermitCallResponse], error)
 	// SelectCustomers returns customers of a shard that the called node owns.
 	SelectCustomers(ctx context.Context, in *SelectCustomersRequest, opts ...grpc.CallOption) (*SelectCustomersResponse, error)
 	// ExportShard returns the rows of a file for a shard that the called node owns.
@@ -131,6 +135,19 @@ func (c *nodeServiceClient) ReadTransitions(ctx context.Context, in *ReadTransit
 	return out, nil
 }
 
+func (c *nodeServiceClient) PermitCall(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PermitCallRequest, PermitCallResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &NodeService_ServiceDesc.Streams[0], NodeService_PermitCall_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PermitCallRequest, PermitCallResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type NodeService_PermitCallClient = grpc.BidiStreamingClient[PermitCallRequest, PermitCallResponse]
+
 func (c *nodeServiceClient) SelectCustomers(ctx context.Context, in *SelectCustomersRequest, opts ...grpc.CallOption) (*SelectCustomersResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SelectCustomersResponse)
@@ -143,7 +160,7 @@ func (c *nodeServiceClient) SelectCustomers(ctx context.Context, in *SelectCusto
 
 func (c *nodeServiceClient) ExportShard(ctx context.Context, in *ExportShardRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportShardResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &NodeService_ServiceDesc.Streams[0], NodeService_ExportShard_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &NodeService_ServiceDesc.Streams[1], NodeService_ExportShard_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -239,6 +256,9 @@ type NodeServiceServer interface {
 	// ReadTransitions returns transitions of shards that the called node owns. If there are none, it
 	// waits for them for a short time.
 	ReadTransitions(context.Context, *ReadTransitionsRequest) (*ReadTransitionsResponse, error)
+	// PermitCall enforces the limits of a destination for the cluster. The owner of shard 0 answers
+	// the first request when a call may begin. The permit lasts until either side ends the stream.
+	PermitCall(grpc.BidiStreamingServer[PermitCallRequest, PermitCallResponse]) error
 	// SelectCustomers returns customers of a shard that the called node owns.
 	SelectCustomers(context.Context, *SelectCustomersRequest) (*SelectCustomersResponse, error)
 	// ExportShard returns the rows of a file for a shard that the called node owns.
@@ -281,6 +301,9 @@ func (UnimplementedNodeServiceServer) AwaitRelay(context.Context, *AwaitRelayReq
 }
 func (UnimplementedNodeServiceServer) ReadTransitions(context.Context, *ReadTransitionsRequest) (*ReadTransitionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadTransitions not implemented")
+}
+func (UnimplementedNodeServiceServer) PermitCall(grpc.BidiStreamingServer[PermitCallRequest, PermitCallResponse]) error {
+	return status.Error(codes.Unimplemented, "method PermitCall not implemented")
 }
 func (UnimplementedNodeServiceServer) SelectCustomers(context.Context, *SelectCustomersRequest) (*SelectCustomersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SelectCustomers not implemented")
@@ -416,6 +439,13 @@ func _NodeService_ReadTransitions_Handler(srv interface{}, ctx context.Context, 
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _NodeService_PermitCall_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(NodeServiceServer).PermitCall(&grpc.GenericServerStream[PermitCallRequest, PermitCallResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type NodeService_PermitCallServer = grpc.BidiStreamingServer[PermitCallRequest, PermitCallResponse]
 
 func _NodeService_SelectCustomers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SelectCustomersRequest)
@@ -611,6 +641,12 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "PermitCall",
+			Handler:       _NodeService_PermitCall_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
 		{
 			StreamName:    "ExportShard",
 			Handler:       _NodeService_ExportShard_Handler,
