@@ -134,8 +134,9 @@ func (r *shopRun) whileSending(ctx context.Context, l liveLoad, do func(context.
 // measureQuarterResident restarts the nodes with memory for a quarter of the customers, fills that
 // memory, and repeats the load of batches.
 func measureQuarterResident(ctx context.Context, r *shopRun) error {
-	// A shard evicts customers before its memory is full.
-	const headroom = 1.2
+	// A shard evicts customers before its memory is full, and the ones that stay are larger than the
+	// average. The row "resident customers" shows the result.
+	const headroom = 1.7
 	key, size := "debug.customer_memory", headroom*r.residentBytes*float64(r.customers)/4/float64(len(r.nodes))
 	if r.legacy {
 		key = "memory.budget"
