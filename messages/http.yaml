@@ -87,6 +87,19 @@ http:
     - selector: footfall.v1.AudienceService.RetryFailedCalls
       post: /v1/destinations/{name}:retry
       body: "*"
+    - selector: footfall.v1.CampaignService.ListCampaigns
+      get: /v1/campaigns
+    - selector: footfall.v1.CampaignService.StartCampaign
+      post: /v1/campaigns
+      body: "*"
+    - selector: footfall.v1.CampaignService.GetCampaign
+      get: /v1/campaigns/{name}
+    - selector: footfall.v1.CampaignService.StopCampaign
+      post: /v1/campaigns/{name}:stop
+      body: "*"
+    - selector: footfall.v1.CampaignService.SetFrequencyCap
+      put: /v1/frequency-cap
+      body: "*"
     - selector: footfall.v1.AdminService.GetCluster
       get: /v1/cluster
     - selector: footfall.v1.AdminService.DrainMembers

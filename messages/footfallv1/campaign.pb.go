@@ -38,7 +38,7 @@ type Campaign struct {
 	// The purpose to which customers must have consented, such as "email". Default: the purpose of
 	// the destination. Without one, consent is not checked.
 	Purpose string `protobuf:"bytes,5,opt,name=purpose,proto3" json:"purpose,omitempty"`
-	// The share that is held out, from 0 to 0.9.
+	// The share that is held out, from 0 to 0.9. Without a holdout, no effect can be measured.
 	Holdout float64 `protobuf:"fixed64,6,opt,name=holdout,proto3" json:"holdout,omitempty"`
 	// Who takes part: members, those in the audience at the start (default); or entrants, everybody
 	// who enters it during the period.

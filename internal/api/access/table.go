@@ -53,6 +53,12 @@ var methods = map[string]Role{
 	"/footfall.v1.AudienceService/ListFailedCalls":       Read,
 	"/footfall.v1.AudienceService/RetryFailedCalls":      Operate,
 
+	"/footfall.v1.CampaignService/ListCampaigns":   Read,
+	"/footfall.v1.CampaignService/GetCampaign":     Read,
+	"/footfall.v1.CampaignService/StartCampaign":   Operate,
+	"/footfall.v1.CampaignService/StopCampaign":    Operate,
+	"/footfall.v1.CampaignService/SetFrequencyCap": Operate,
+
 	"/footfall.v1.AdminService/GetCluster":         Read,
 	"/footfall.v1.AdminService/ListShards":         Read,
 	"/footfall.v1.AdminService/ListHotCustomers":   Read,
@@ -96,6 +102,7 @@ var methods = map[string]Role{
 	"/footfall.v1.NodeService/SamplePurchases": Node,
 	"/footfall.v1.NodeService/FindNames":       Node,
 	"/footfall.v1.NodeService/GetShardSales":   Node,
+	"/footfall.v1.NodeService/CountCampaigns":  Node,
 	"/footfall.v1.NodeService/GetReportPart":   Node,
 
 	"/inference.GRPCInferenceService/ServerLive":     Read,
@@ -198,6 +205,11 @@ var routes = []route{
 	{http.MethodPost, "/v1/destinations/{name}:resume", Operate},
 	{http.MethodPost, "/v1/destinations/{name}:replay", Operate},
 	{http.MethodPost, "/v1/destinations/{name}:retry", Operate},
+	{http.MethodGet, "/v1/campaigns", Read},
+	{http.MethodPost, "/v1/campaigns", Operate},
+	{http.MethodGet, "/v1/campaigns/{name}", Read},
+	{http.MethodPost, "/v1/campaigns/{name}:stop", Operate},
+	{http.MethodPut, "/v1/frequency-cap", Operate},
 	{http.MethodGet, "/v1/deadletters", Read},
 	{http.MethodGet, "/v1/deadletters/{id}", Read},
 	{http.MethodPost, "/v1/deadletters/{id}:fix", Operate},
