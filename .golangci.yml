@@ -96,6 +96,11 @@ linters:
           files: ["${config-path}/internal/datasets/**", "!$test"]
           deny: *ours
           allow: [footfall/actors/audiences/expression, footfall/actors/fold, footfall/behavior, footfall/client, footfall/internal/cents, footfall/internal/datasets, footfall/messages]
+        campaigns:
+          list-mode: lax
+          files: ["${config-path}/internal/campaigns/**", "!$test"]
+          deny: *ours
+          allow: [footfall/actors, footfall/behavior, footfall/messages, footfall/store$]
         delivery:
           list-mode: lax
           files: ["${config-path}/internal/delivery/**", "!$test"]

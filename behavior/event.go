@@ -34,15 +34,16 @@ const (
 	Consent
 	Custom
 	Retract
+	CampaignAssigned
 
 	// Kinds is the length of a table that has a place for each kind.
-	Kinds = Retract + 1
+	Kinds = CampaignAssigned + 1
 )
 
 var kindNames = [Kinds]string{
 	Purchase: "purchase", Refund: "refund", PageView: "page_view", CartAdd: "cart_add", CartRemove: "cart_remove",
 	CampaignReceived: "campaign_received", CouponRedeemed: "coupon_redeemed", Profile: "profile", Identify: "identify", Erase: "erase",
-	Void: "void", Consent: "consent", Custom: "custom", Retract: "retract",
+	Void: "void", Consent: "consent", Custom: "custom", Retract: "retract", CampaignAssigned: "campaign_assigned",
 }
 
 // String returns the protobuf name of the kind: "page_view".
@@ -102,6 +103,9 @@ type Event struct {
 	// Until is the end of a campaign or a consent; 0 for none.
 	Until   int64
 	Granted bool
+	// Group belongs to an assignment, and OtherGroups is [Record.FinalGroups] at its decision.
+	Group       Group
+	OtherGroups uint32
 	// Quantity is the quantity of a cart change, in thousandths. Value belongs to a custom event.
 	Quantity int64
 	Value    float64
@@ -196,6 +200,13 @@ func Flatten(ev *footfallv1.Event, into *Event) error {
 		}
 		into.Name = k.CampaignReceived.GetCampaignId()
 		content = text(text(mix(uint64(into.Until)), k.CampaignReceived.GetCampaignType()), into.Name)
+	case *footfallv1.Event_CampaignAssigned:
+		a := k.CampaignAssigned
+		group := slices.Index(groupNames[:Merged], a.GetGroup())
+		if group < int(Treated) {
+			return &messages.FieldError{Field: "campaign_assigned.group", Reason: fmt.Sprintf("%q is not a group", a.GetGroup())}
+		}
+		into.Kind, into.Name, into.Group, into.OtherGroups = CampaignAssigned, a.GetCampaignId(), Group(group), a.GetOtherGroups()
 	case *footfallv1.Event_CouponRedeemed:
 		into.Kind = CouponRedeemed
 		content = text(text(text(0, k.CouponRedeemed.GetCouponId()), k.CouponRedeemed.GetCampaignId()), k.CouponRedeemed.GetBasketId())

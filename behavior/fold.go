@@ -124,6 +124,9 @@ func (e *Env) Clear(rec Record) Record {
 		p := decoded(rec)
 		defer p.release()
 		e.Changes.reidentify(p.identity(), Identity{})
+		if e.Changes != nil && rec.FinalGroups() > 0 {
+			e.Changes.Unassigned = true
+		}
 		e.openLedger(p).clear()
 	}
 	return zeroed(rec)
@@ -137,6 +140,9 @@ func zeroed(rec Record) Record {
 
 // apply changes the person. It raises dirty if the record has to be written.
 func (e *Env) apply(p *person, ev *Event, at stamp) Outcome {
+	if ev.Kind == CampaignAssigned {
+		return e.assign(p, ev)
+	}
 	if ev.Kind != Retract {
 		p.arrived(at.day())
 	}

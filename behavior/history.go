@@ -315,6 +315,10 @@ type Changes struct {
 	// Reidentified is set if the customer's identity has become Identity.
 	Reidentified bool
 	Identity     Identity
+	// Assignments is the encoded list of new assignments to final groups, for [DecodeAssignments].
+	// Unassigned is set if the record has lost all such assignments.
+	Assignments []byte
+	Unassigned  bool
 }
 
 // Identity says whom a record stands for. The zero value is one person under the record's own ID.

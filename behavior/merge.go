@@ -65,6 +65,11 @@ func (e *Env) Merge(rec Record, other History, id string, after int64) Record {
 		p.addAlias(a.id, a.day)
 	}
 	p.mergeEvents(q)
+	for _, a := range q.assignments {
+		if a.Time > after {
+			e.addAssignment(p, a)
+		}
+	}
 	for _, s := range slices.Backward(q.attributes) { // so that equally new ones keep their order
 		putSetting(&p.attributes, s)
 	}

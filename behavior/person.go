@@ -36,6 +36,7 @@ type person struct {
 	aliases      []alias
 	name         name // of the last identify event
 	redirect     name
+	assignments  []Assignment
 
 	// dirty counts the changes since the person was decoded.
 	dirty int
@@ -120,6 +121,7 @@ func (p *person) release() {
 	clear(p.attributes)
 	clear(p.consents)
 	clear(p.aliases)
+	clear(p.assignments)
 	p.load(nil)
 	people.Put(p)
 }
@@ -176,6 +178,7 @@ const (
 	partAliases
 	partName
 	partRedirect
+	partAssignments
 
 	noteParts = partCustom + 1
 )
@@ -214,7 +217,7 @@ func (p *person) load(r Record) bool {
 	notes := p.notes
 	*p = person{
 		header: emptyHeader, newest: noDay, touches: p.touches[:0], voids: p.voids[:0], changes: p.changes[:0],
-		attributes: p.attributes[:0], consents: p.consents[:0], aliases: p.aliases[:0], buffer: p.buffer[:0],
+		attributes: p.attributes[:0], consents: p.consents[:0], aliases: p.aliases[:0], assignments: p.assignments[:0], buffer: p.buffer[:0],
 	}
 	for i := range notes {
 		p.notes[i] = notes[i][:0]
@@ -295,6 +298,8 @@ func (p *person) loadElement(part uint64, r *reader) {
 		p.name = r.name()
 	case partRedirect:
 		p.redirect = r.name()
+	case partAssignments:
+		p.assignments = append(p.assignments, r.assignment())
 	default:
 		r.fail()
 	}
@@ -395,7 +400,7 @@ func (p *person) lastEvent() int64 {
 }
 
 func (p *person) appendParts(b []byte) []byte {
-	for id := range byte(partRedirect + 1) {
+	for id := range byte(partAssignments + 1) {
 		start := len(b)
 		if b = p.appendPart(append(b, id, 0, 0, 0, 0), id); len(b) == start+5 {
 			b = b[:start]
@@ -451,6 +456,10 @@ func (p *person) appendPart(b []byte, id byte) []byte {
 		b = p.name.append(b)
 	case partRedirect:
 		b = p.redirect.append(b)
+	case partAssignments:
+		for _, a := range p.assignments {
+			b = a.append(b)
+		}
 	}
 	return b
 }

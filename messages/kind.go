@@ -17,6 +17,8 @@ func KindName(ev *footfallv1.Event) string {
 		return "cart_remove"
 	case *footfallv1.Event_CampaignReceived:
 		return "campaign_received"
+	case *footfallv1.Event_CampaignAssigned:
+		return "campaign_assigned"
 	case *footfallv1.Event_CouponRedeemed:
 		return "coupon_redeemed"
 	case *footfallv1.Event_Profile:
@@ -37,3 +39,6 @@ func KindName(ev *footfallv1.Event) string {
 		return ""
 	}
 }
+
+// CampaignEventPrefix begins the event_id of the events that nodes write for their own campaigns.
+const CampaignEventPrefix = "footfall-campaign:"

@@ -63,6 +63,7 @@ const (
 //	page_view                 url at most 2,048 bytes
 //	cart_add, cart_remove     product_id required; quantity as above
 //	campaign_received         campaign_id required; ends, where given, as time
+//	campaign_assigned         only from a node; campaign_id required
 //	coupon_redeemed           coupon_id required
 //	profile.attributes        at most 64; key 1–64 bytes, value at most 256
 //	identify.known_as         a customer_id, neither a guest's nor the event's own
@@ -85,6 +86,8 @@ type Validator struct {
 	Currency string
 	// Rules are the log's rules; nil means [DefaultRules].
 	Rules *Rules
+	// FromNode is set if a node has made the event.
+	FromNode bool
 }
 
 // Validate returns the event's first validation error, or nil. It does not allocate for a valid
@@ -166,6 +169,13 @@ func (v Validator) validateKind(ev *footfallv1.Event) *FieldError {
 	case *footfallv1.Event_CampaignReceived:
 		if k != nil && k.CampaignReceived != nil {
 			return validateCampaign(k.CampaignReceived)
+		}
+	case *footfallv1.Event_CampaignAssigned:
+		if !v.FromNode {
+			return &FieldError{"campaign_assigned", "only Footfall's own campaigns assign customers; publish campaign_received instead"}
+		}
+		if k != nil && k.CampaignAssigned != nil {
+			return fieldError("campaign_assigned.campaign_id", checkRequiredID(k.CampaignAssigned.CampaignId))
 		}
 	case *footfallv1.Event_CouponRedeemed:
 		if k != nil && k.CouponRedeemed != nil {
@@ -454,7 +464,7 @@ func validateVoid(v *footfallv1.Void) *FieldError {
 	switch v.Kind {
 	case "", "purchase", "refund", "page_view", "cart_add", "cart_remove", "campaign_received", "coupon_redeemed", "profile", "consent":
 		return nil
-	case "void", "identify", "erase", "custom", "retract":
+	case "void", "identify", "erase", "custom", "retract", "campaign_assigned":
 		return &FieldError{"void.kind", "an event of the kind " + v.Kind + " cannot be voided"}
 	}
 	return &FieldError{"void.kind", "must be the kind of the event to void, such as refund, or empty for a purchase, not " + quoteShort(v.Kind)}

@@ -23,6 +23,7 @@ import (
 	"footfall/inference/service"
 	"footfall/internal/api"
 	"footfall/internal/api/access"
+	"footfall/internal/campaigns"
 	"footfall/internal/delivery"
 	"footfall/internal/learning/assortment"
 	"footfall/internal/learning/forecast"
@@ -103,6 +104,7 @@ type Node struct {
 	metrics   *metrics
 	health    health.Monitor
 
+	campaigns *campaigns.Service
 	// documents is the store for all who read or change documents.
 	documents store.CheckpointStore
 	// files is the warehouse. It and the copies in it are nil without one.
@@ -225,6 +227,7 @@ func New(o Options) (_ *Node, err error) {
 	n.products = products.New(n.documents, n.host.SetCatalogue, n.logger)
 	n.forecasts = forecast.New(forecast.Config{Host: n.host, Store: n.documents, Settings: n.cfg.Forecasts, Logger: n.logger, Now: n.now, Health: &n.health})
 	n.openAudiences(reg)
+	n.openCampaigns()
 	n.openWarehouse(reg)
 	n.configureResync()
 	n.openAssortment()
@@ -385,6 +388,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Add(func() error { return n.delivery.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.products.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.assortment.Run(background) }, func(error) { stopBackground() })
+	g.Add(func() error { return n.campaigns.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.audiences.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.trackers.Run(background) }, func(error) { stopBackground() })
 	g.Add(func() error { return n.forecasts.Run(background) }, func(error) { stopBackground() })

@@ -46,5 +46,5 @@ func (s *Set) Repeat(st State, rec behavior.Record, at int64, r Repetition, chan
 // OnlyInforms reports whether a transition is for receivers alone, and changes nothing in the state
 // of a customer.
 func OnlyInforms(t *footfallv1.Transition) bool {
-	return t.GetRouting().GetRepeat() || t.GetChange() == Resynced
+	return t.GetRouting().GetRepeat() || t.GetChange() == Resynced || t.GetCampaign() != ""
 }

@@ -152,6 +152,16 @@ func (st State) In(key uint32) bool {
 	return e.member()
 }
 
+// Entry returns the sequence of the transition that began the membership in an audience.
+func (st State) Entry(key uint32) (sequence uint64, member bool) {
+	e := st.find(key)
+	if !e.member() {
+		return 0, false
+	}
+	m, _ := e.decode()
+	return m.Entry, true
+}
+
 // find returns the entry of an audience. If there is none, exists is false for the result.
 func (st State) find(key uint32) entry {
 	for e := st.next(); e.exists() && e.key <= key; e = st.next() {

@@ -329,6 +329,7 @@ func (f *Fold) foldEvent(at messages.Position, raw []byte, to Customers) {
 		f.holdEarly(header{}, 0, to)
 		return
 	}
+	f.validator.FromNode = f.fromNode
 	ev, fieldErr := f.decoder.decode(f.kind, raw, f.shard, &f.validator, &f.event)
 	f.imported = strings.HasPrefix(ev.producer, ImportProducer) || f.event.Import != 0
 	if f.event.Import == 0 {
@@ -383,7 +384,7 @@ func (f *Fold) report(at messages.Position, customer, event string, to Customers
 
 // recordChanges records the changes of orders, refunds and the visible ID at a position.
 func (f *Fold) recordChanges(at messages.Position) {
-	if f.changes.Reidentified || len(f.changes.Orders) > 0 {
+	if c := &f.changes; c.Reidentified || c.Unassigned || len(c.Orders)+len(c.Assignments) > 0 {
 		f.Outcomes.addChanges(at, &f.changes)
 		f.changes = behavior.Changes{}
 	}
@@ -412,6 +413,11 @@ func (f *Fold) applyEvent(customer, event string, to Customers) {
 		to.Update(customer, Clear)
 	}
 	switch {
+	case isOwnCampaign(ev) && len(to.Record(customer)) == 0: // it must not bring a customer back
+		if f.result.Outcome = behavior.Repeated; f.ErasureMark(customer) != 0 {
+			f.Erased++
+			f.refuseErased(ev.Time)
+		}
 	case ev.Kind == behavior.Identify && f.relay == nil:
 		f.identify(customer, to)
 	case ev.Kind == behavior.Erase:
@@ -444,6 +450,11 @@ func (f *Fold) applyEvent(customer, event string, to Customers) {
 		f.Observer.Folded(customer, ev, late)
 	}
 	f.report(f.at, customer, event, to)
+}
+
+// isOwnCampaign reports whether an event is an assignment or a receipt of a node's campaign.
+func isOwnCampaign(ev *behavior.Event) bool {
+	return ev.Kind == behavior.CampaignAssigned || ev.Kind == behavior.CampaignReceived && strings.HasPrefix(ev.EventID, messages.CampaignEventPrefix)
 }
 
 // ErasedReason is the prefix of the reason for events that predate the erasure of their customer.

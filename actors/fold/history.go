@@ -90,6 +90,7 @@ func (f *Fold) foldPast(at messages.Position, e *footfallv1.PastEvent, to Custom
 		f.foldControl(&messages.Record{Type: kind, FromNode: true, Body: f.raw}, at, to)
 		return
 	}
+	f.validator.FromNode = true
 	ev, fieldErr := f.decoder.decode(kind, f.raw, f.shard, &f.validator, &f.event)
 	if fieldErr != nil {
 		f.reject(f.eventKind(), at, ev, fieldErr, f.raw, to)

@@ -105,7 +105,7 @@ func (o *Outcomes) addReleased(at messages.Position, e *footfallv1.EarlyEvent) {
 
 // addChanges records the changes of the event at a position. It keeps their memory.
 func (o *Outcomes) addChanges(at messages.Position, c *behavior.Changes) {
-	stored := &footfallv1.EventChanges{Offset: at.Offset, Index: at.Index, Orders: c.Orders}
+	stored := &footfallv1.EventChanges{Offset: at.Offset, Index: at.Index, Orders: c.Orders, Assignments: c.Assignments, Unassigned: c.Unassigned}
 	if c.Reidentified {
 		stored.VisibleId, stored.Shared = new(c.Identity.Name), c.Identity.Shared
 	}
@@ -200,7 +200,10 @@ func (p *OutcomesPart) ChangesAt(at messages.Position) behavior.Changes {
 	for ; len(p.Changes) > 0; p.Changes = p.Changes[1:] {
 		c := p.Changes[0]
 		if own := (messages.Position{Offset: c.GetOffset(), Index: c.GetIndex()}); own == at {
-			return behavior.Changes{Orders: c.GetOrders(), Reidentified: c.VisibleId != nil, Identity: behavior.Identity{Name: c.GetVisibleId(), Shared: c.GetShared()}}
+			return behavior.Changes{
+				Orders: c.GetOrders(), Reidentified: c.VisibleId != nil, Identity: behavior.Identity{Name: c.GetVisibleId(), Shared: c.GetShared()},
+				Assignments: c.GetAssignments(), Unassigned: c.GetUnassigned(),
+			}
 		} else if at.Before(own) {
 			break
 		}

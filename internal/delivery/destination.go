@@ -43,9 +43,13 @@ type Destination struct {
 // RabbitMQ is the URL of a destination on the broker of the log.
 const RabbitMQ = "rabbitmq"
 
+// campaignCause is the cause of the transitions of campaigns. They pass all filters, so a
+// destination with only this cause gets nothing else.
+const campaignCause = "campaign"
+
 var (
 	changes = []string{"entered", "left"}
-	causes  = []string{"event", "time", "rule", "merge", "correction", "import", "erase", "resync"}
+	causes  = []string{"event", "time", "rule", "merge", "correction", "import", "erase", "resync", campaignCause}
 	// DefaultCauses exclude imports and changed rules: loading three years of orders, or saving a
 	// new rule, must not send a mail to everybody.
 	DefaultCauses = []string{"event", "time", "merge", "correction", "erase"}
@@ -204,6 +208,9 @@ func (d *Destination) shownURL() string { return redact.Origin(d.URL) }
 // selects reports whether a transition passes the destination's filters. start is the sequence
 // after which the destination began.
 func (d *Destination) selects(t *footfallv1.Transition, start uint64) bool {
+	if t.GetCampaign() != "" {
+		return t.GetRouting().GetDestination() == d.Name
+	}
 	if t.GetChange() == audiences.Resynced {
 		return d.keepsList()
 	}
@@ -238,7 +245,7 @@ func (d *Destination) selectsCause(cause string) bool {
 
 // keepsList reports whether the receiver gets entries and exits, and so may keep a list of members.
 func (d *Destination) keepsList() bool {
-	return d.selectsChange(audiences.Entered) && d.selectsChange(audiences.Left)
+	return d.selectsChange(audiences.Entered) && d.selectsChange(audiences.Left) && !slices.Equal(d.Causes, []string{campaignCause})
 }
 
 func (d *Destination) selectsChange(change string) bool {

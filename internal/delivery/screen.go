@@ -33,7 +33,7 @@ const (
 	merged suppression = "merged"
 )
 
-var suppressions = []suppression{noConsent, erased, merged}
+var suppressions = []suppression{noConsent, erased, merged, campaignEnded, frequencyCap}
 
 func (s suppression) Error() string { return "the entry is suppressed: " + string(s) }
 
@@ -96,7 +96,7 @@ func screenFeed(customers Customers, shard int, all []*footfallv1.Transition) ([
 	}
 	var out []*footfallv1.Transition
 	for i, t := range all {
-		if t.GetRouting().GetPurpose() == "" && (!isErased[i] || !isEntry(t)) {
+		if t.GetRouting().GetPurpose() == "" && t.GetCampaign() == "" && (!isErased[i] || !isEntry(t)) {
 			out = append(out, publicForm(t, isErased[i]))
 		}
 	}
@@ -107,7 +107,10 @@ func screenFeed(customers Customers, shard int, all []*footfallv1.Transition) ([
 // returns the transition to send, a [suppression], or an error after which the caller retries.
 func (w *worker) screen(ctx context.Context, t *footfallv1.Transition) (*footfallv1.Transition, error) {
 	var consentErr error
-	if w.d.Purpose != "" && isEntry(t) {
+	if t.GetCampaign() != "" {
+		consentErr = w.checkCampaign(ctx, t)
+	}
+	if w.d.Purpose != "" && isEntry(t) && consentErr == nil {
 		consentErr = w.checkConsent(ctx, t)
 	}
 	isErased, err := findErased(w.d.customers, w.log.shard, t)
@@ -158,7 +161,7 @@ func (w *worker) suppress(t *footfallv1.Transition, reason suppression) {
 	delete(w.pending, t.GetSequence())
 	w.countSuppressed(reason)
 	maybeSent := t.GetSequence() <= p.GetMaybeSent() || t.GetCause() == audiences.Resync.String()
-	if reason != erased && !maybeSent && len(p.GetSuppressed()) < maxSuppressed {
+	if reason != erased && t.GetCampaign() == "" && !maybeSent && len(p.GetSuppressed()) < maxSuppressed {
 		p.Suppressed = append(p.Suppressed, &footfallv1.SuppressedEntry{Sequence: t.GetSequence(), Membership: membershipOf(t)})
 	}
 }

@@ -32,6 +32,9 @@ func (w *worker) deliver(ctx context.Context, t *footfallv1.Transition) bool {
 			return err
 		}
 		if err == nil {
+			if err := w.noteReceived(ctx, t); err != nil {
+				return err
+			}
 			w.markDelivered(t)
 			return nil
 		}

@@ -68,6 +68,7 @@ type Service struct {
 	o            Options
 	destinations []*destination
 	metrics      *metrics
+	campaigns    Campaigns
 
 	mu    sync.Mutex
 	terms map[int]*term
@@ -277,7 +278,7 @@ func (s *Service) Run(ctx context.Context) error {
 	defer t.Stop()
 	markRead := sync.OnceFunc(func() { close(s.statesRead) })
 	for {
-		err := s.readStates(ctx)
+		err := errors.Join(s.readStates(ctx), s.loadCampaigns(ctx))
 		s.o.Health.Report(ctx, health.Destinations, "the states of destinations cannot be read", err)
 		if err == nil {
 			markRead()

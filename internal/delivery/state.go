@@ -18,6 +18,7 @@ type destination struct {
 	*Destination
 	target    target
 	customers Customers
+	campaigns Campaigns
 	gate      *gate
 	metrics   *metrics
 

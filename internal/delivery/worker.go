@@ -322,7 +322,7 @@ func (w *worker) selects(t *footfallv1.Transition) bool {
 	if start <= w.log.beforeResync() {
 		start = 0 // the earlier entries were repeated
 	}
-	return !w.log.isSuperseded(t) && w.d.selects(t, start)
+	return !w.log.isSuperseded(t) && w.d.selects(t, start) && !w.d.isReplaced(t)
 }
 
 // skip moves the position past a transition that the destination does not select, or that was

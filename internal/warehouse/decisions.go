@@ -49,6 +49,16 @@ func (r *Rows) addChanges(row *Event, changes *behavior.Changes) error {
 			r.addRefund(row, o)
 		}
 	}
+	if changes.Unassigned {
+		withdraw(behavior.CampaignAssigned, "")
+	}
+	assignments, err := behavior.DecodeAssignments(changes.Assignments)
+	if err != nil {
+		return fmt.Errorf("the event at %d.%d: %w", row.LogOffset, row.LogIndex, err)
+	}
+	for _, a := range assignments {
+		r.assignments.add(&Assignments, &Assignment{row.CustomerID, a.Campaign, a.Group.String(), time.UnixMilli(a.Time).UTC(), row.Shard, row.LogOffset, row.LogIndex})
+	}
 	if changes.Reidentified {
 		withdraw(behavior.Identify, "")
 	}

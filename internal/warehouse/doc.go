@@ -1,7 +1,7 @@
 // Package warehouse keeps the history of all customers as plain Parquet files, which every common
 // engine reads.
 //
-//	log and outcomes ─► events, orders, order_lines, refunds, visible_ids, withdrawals, distributions
+//	log and outcomes ─► events, orders, order_lines, refunds, visible_ids, assignments, withdrawals, distributions
 //	transitions ──────► transitions
 //	end of a day ─────► customers, scores, outcomes, quality, distributions
 //

@@ -38,6 +38,7 @@ var layouts = layoutsByTable(
 	layoutOf[OrderLine](OrderLines.Name, customerColumn, "shard", "log_offset", "log_index", "ordinal", "line"),
 	layoutOf[Refund](Refunds.Name, customerColumn, "shard", "log_offset", "log_index"),
 	layoutOf[VisibleID](VisibleIDs.Name, customerColumn, "shard", "log_offset", "log_index"),
+	layoutOf[Assignment](Assignments.Name, customerColumn, "shard", "log_offset", "log_index"),
 	layoutOf[Withdrawal](Withdrawals.Name, customerColumn, "shard", "log_offset", "log_index"),
 	layoutOf[Customer](Customers.Name, customerColumn, "day"),
 	layoutOf[Score](Scores.Name, customerColumn, "day", "model"),

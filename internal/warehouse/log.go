@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -32,6 +33,7 @@ type Rows struct {
 	lines       buffer[OrderLine]
 	refunds     buffer[Refund]
 	visibleIDs  buffer[VisibleID]
+	assignments buffer[Assignment]
 	withdrawals buffer[Withdrawal]
 	sent        sentCounts
 
@@ -66,7 +68,7 @@ func (r *Rows) nullIfEmpty(s string) *string {
 
 // size returns the memory of the rows in bytes.
 func (r *Rows) size() int64 {
-	return r.events.size + r.orders.size + r.lines.size + r.refunds.size + r.visibleIDs.size + r.withdrawals.size + r.sent.size
+	return r.events.size + r.orders.size + r.lines.size + r.refunds.size + r.visibleIDs.size + r.assignments.size + r.withdrawals.size + r.sent.size
 }
 
 // reset removes all rows.
@@ -76,6 +78,7 @@ func (r *Rows) reset() {
 	r.lines.reset()
 	r.refunds.reset()
 	r.visibleIDs.reset()
+	r.assignments.reset()
 	r.withdrawals.reset()
 	r.sent = sentCounts{}
 }
@@ -91,7 +94,7 @@ func (r *Rows) Write(ctx context.Context, w *Warehouse, in File) error {
 func (r *Rows) files(in File, erased func(table string) *filter) []newFile {
 	return slices.Concat(
 		r.lines.files(in, erased), r.visibleIDs.files(in, erased), r.orders.files(in, erased),
-		r.refunds.files(in, erased), r.withdrawals.files(in, erased), r.events.files(in, erased))
+		r.refunds.files(in, erased), r.assignments.files(in, erased), r.withdrawals.files(in, erased), r.events.files(in, erased))
 }
 
 // Add copies the rows of an event of a shard's log. The events of a shard must come in order. It
@@ -120,7 +123,8 @@ func (r *Rows) Add(shard int, e *logscan.Event) error {
 		r.addKeptRedirect(row, fold.KeptRedirect(row.CustomerID, e.Reason))
 	}
 	r.events.add(&Events, row)
-	if row.Result == applied && row.EventID != "" { // control records have no ID
+	// Control records have no ID. The events of the nodes' campaigns say nothing about publishers.
+	if row.Result == applied && row.EventID != "" && !strings.HasPrefix(row.EventID, messages.CampaignEventPrefix) {
 		day := r.Calendar.Day(row.Time.UnixMilli())
 		if row.Name != nil { // a model may depend on one custom event
 			r.sent.add(&r.sent.kinds, row.Kind+" "+*row.Name, day)
@@ -292,6 +296,8 @@ func (c *columns) kind(ev *footfallv1.Event) {
 	case *footfallv1.Event_CampaignReceived:
 		row.CampaignID, row.CampaignType = nullIfEmpty(k.CampaignReceived.GetCampaignId()), nullIfEmpty(k.CampaignReceived.GetCampaignType())
 		row.Until = c.optionalTime(k.CampaignReceived.GetEnds())
+	case *footfallv1.Event_CampaignAssigned:
+		row.CampaignID, c.exact = nullIfEmpty(k.CampaignAssigned.GetCampaignId()), false
 	case *footfallv1.Event_CouponRedeemed:
 		row.CouponID, row.CampaignID = nullIfEmpty(k.CouponRedeemed.GetCouponId()), nullIfEmpty(k.CouponRedeemed.GetCampaignId())
 		row.OrderID = nullIfEmpty(k.CouponRedeemed.GetBasketId())

@@ -58,6 +58,12 @@ var (
 			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
 		},
 	}
+	Assignments = Table[Assignment]{
+		"assignments", func(r *Assignment) Month { return monthOf(r.Time) },
+		func(a, b *Assignment) int {
+			return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.LogOffset, b.LogOffset), cmp.Compare(a.LogIndex, b.LogIndex))
+		},
+	}
 	Withdrawals = Table[Withdrawal]{
 		"withdrawals", func(r *Withdrawal) Month { return monthOf(r.Time) },
 		func(a, b *Withdrawal) int {

@@ -85,7 +85,7 @@ type Event struct {
 	RawType *int32 `parquet:"raw_type,optional"`
 }
 
-// The next five tables have the decisions of the fold. Whenever an event changes an order, a refund
+// The next six tables have the decisions of the fold. Whenever an event changes an order, a refund
 // or a visible ID, a withdrawal ends its previous row, and a new row may follow. Their customer_id is
 // the ID of the person's record, and their position the one of that event.
 
@@ -183,11 +183,24 @@ type VisibleID struct {
 	LogIndex  int32     `parquet:"log_index"`
 }
 
-// Withdrawal is a row of the table withdrawals. It ends the rows of an order, a refund or a visible
-// ID that have an earlier position.
+// Assignment is a row of the table assignments: a campaign has put a customer into a group. A merge
+// repeats the row under the ID of the person's record.
+type Assignment struct {
+	CustomerID string `parquet:"customer_id,dict"`
+	CampaignID string `parquet:"campaign_id,dict"`
+	// Group is treated or held_out.
+	Group     string    `parquet:"campaign_group,dict"`
+	Time      time.Time `parquet:"time,timestamp(microsecond)"`
+	Shard     int32     `parquet:"shard,dict"`
+	LogOffset int64     `parquet:"log_offset,delta"`
+	LogIndex  int32     `parquet:"log_index,dict"`
+}
+
+// Withdrawal is a row of the table withdrawals. It ends the rows of an order, a refund, a visible ID
+// or of all assignments that have an earlier position.
 type Withdrawal struct {
 	CustomerID string `parquet:"customer_id,dict"`
-	// Kind is purchase, refund or identify. EventID is empty for identify.
+	// Kind is purchase, refund, identify or campaign_assigned. EventID is empty for the last two.
 	Kind    string `parquet:"kind,dict"`
 	EventID string `parquet:"event_id"`
 	// Time is when those rows ceased to hold.

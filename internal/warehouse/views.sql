@@ -49,6 +49,17 @@ ANTI JOIN withdrawals w ON w.kind = 'refund' AND w.customer_id = r.customer_id A
   AND w.log_offset * 16777216 + w.log_index > r.log_offset * 16777216 + r.log_index
 LEFT JOIN valid_ids v ON v.record_id = r.customer_id;
 
+-- The group of each person in each campaign: treated, held_out, or merged if the person's IDs were in both.
+CREATE OR REPLACE TEMPORARY VIEW valid_assignments AS
+SELECT coalesce(v.visible_id, a.customer_id) AS customer_id, a.campaign_id,
+  CASE WHEN min(a.campaign_group) = max(a.campaign_group) THEN min(a.campaign_group) ELSE 'merged' END AS campaign_group,
+  min(a.time) AS time, a.shard
+FROM assignments a
+ANTI JOIN withdrawals w ON w.kind = 'campaign_assigned' AND w.customer_id = a.customer_id
+  AND w.log_offset * 16777216 + w.log_index > a.log_offset * 16777216 + a.log_index
+LEFT JOIN valid_ids v ON v.record_id = a.customer_id
+GROUP BY a.customer_id, v.visible_id, a.campaign_id, a.shard;
+
 -- Every entry into an audience and every exit.
 CREATE OR REPLACE TEMPORARY VIEW valid_transitions AS
 SELECT coalesce(v.visible_id, t.customer_id) AS customer_id, t.id, t.audience, t.change, t.cause, t.time, t.as_of, t.numbers, t.texts, t.shard, t.sequence

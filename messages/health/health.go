@@ -21,6 +21,7 @@ type Part string
 const (
 	Audiences    Part = "audiences"
 	Bridge       Part = "bridge"
+	Campaigns    Part = "campaigns"
 	Catalogue    Part = "catalogue"
 	DeadLetters  Part = "dead_letters"
 	Destinations Part = "destinations"
@@ -42,7 +43,7 @@ const (
 // Parts returns all parts, in order of name.
 func Parts() []Part {
 	return []Part{
-		Audiences, Bridge, Catalogue, DeadLetters, Destinations, Forecasts, Membership, ModelWatch, Models,
+		Audiences, Bridge, Campaigns, Catalogue, DeadLetters, Destinations, Forecasts, Membership, ModelWatch, Models,
 		Reports, Retention, Retraining, Secrets, Shards, Traces, Trackers, Transitions, Warehouse,
 	}
 }

@@ -395,9 +395,9 @@ func (c *compiler) call(e ast.Expr) (*node, error) {
 		if !call.IsMemberFunction() {
 			return c.duration(e, name, all)
 		}
-	case "received":
+	case "received", "treated", "held_out":
 		if !call.IsMemberFunction() {
-			return c.received(e, all)
+			return c.campaign(name, e, all)
 		}
 	case "consent":
 		if !call.IsMemberFunction() {
@@ -416,7 +416,7 @@ func (c *compiler) call(e ast.Expr) (*node, error) {
 	if symbol, ok := operators.FindReverse(name); ok && symbol != "" {
 		return nil, c.errorAt(n, "%s cannot be used here: there is no such operator for these values", n)
 	}
-	return nil, c.errorAt(n, "%s cannot be used here; the functions are since, days, hours, minutes, has, double, consent, received, custom, the filters and aggregates of orders, and startsWith, endsWith and contains of texts", n)
+	return nil, c.errorAt(n, "%s cannot be used here; the functions are since, days, hours, minutes, has, double, consent, received, treated, held_out, custom, the filters and aggregates of orders, and startsWith, endsWith and contains of texts", n)
 }
 
 // since compiles since(purchase).
@@ -464,22 +464,20 @@ func (c *compiler) consent(e ast.Expr, args []*node) (*node, error) {
 	return n, nil
 }
 
-// received compiles received("spring").
-func (c *compiler) received(e ast.Expr, args []*node) (*node, error) {
+// campaign compiles received("spring"), treated("spring") and held_out("spring").
+func (c *compiler) campaign(function string, e ast.Expr, args []*node) (*node, error) {
 	n := c.node(e, truth)
 	if len(args) != 1 || !args[0].constant || args[0].typ != text {
-		return nil, c.errorAt(n, `received() needs the ID of a campaign in quotes, such as received("spring")`)
+		return nil, c.errorAt(n, `%s() needs the ID of a campaign in quotes, such as %s("spring")`, function, function)
 	}
 	id, _ := args[0].text(nil)
 	n.is = func(f *Facts) answer {
-		for campaign := range f.source.Record.Campaigns {
-			if campaign.ID == id {
-				return yes
-			}
+		if rec := f.source.Record; function == "received" && rec.Received(id) || rec.Group(id).String() == function {
+			return yes
 		}
 		return no
 	}
-	c.read(fmt.Sprintf("received(%q)", id), 0, false, func(f *Facts) (Value, bool) {
+	c.read(fmt.Sprintf("%s(%q)", function, id), 0, false, func(f *Facts) (Value, bool) {
 		return Value{Text: strconv.FormatBool(n.is(f) == yes)}, true
 	})
 	return n, nil

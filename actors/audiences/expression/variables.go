@@ -186,6 +186,8 @@ func Names() (out []Name) {
 		Name{"orders.count()", "the [order history](#orders), with filters and an aggregate", false},
 		Name{"custom(\"NAME\").within(days(30)).count()", "[custom events](#custom-events) with a name", false},
 		Name{"received(\"spring\")", "whether the customer has received a campaign", false},
+		Name{"treated(\"spring\")", "whether a campaign has put the customer into its treated group", false},
+		Name{"held_out(\"spring\")", "whether a campaign has held the customer out", false},
 		Name{"consent(\"email\")", "whether the customer consents to a purpose; false if the consent is missing, withdrawn or expired", false},
 		Name{"customer_id", "the ID; for merged IDs, the one of the last `identify`", false},
 		Name{"segment", "the name of the segment", true},

@@ -22,6 +22,9 @@ SET VARIABLE warehouse_files = (
     SELECT split_part(file.path, '/', 1) AS name, list(getvariable('warehouse') || '/' || file.path ORDER BY file.path) AS paths
     FROM (SELECT unnest(files) AS file FROM manifests) GROUP BY name));
 
+CREATE OR REPLACE TEMPORARY VIEW assignments AS FROM query(CASE WHEN len(getvariable('warehouse_files')['assignments']) > 0
+  THEN $$FROM read_parquet(getvariable('warehouse_files')['assignments'])$$
+  ELSE $$SELECT CAST(NULL AS STRING) AS customer_id, CAST(NULL AS STRING) AS campaign_id, CAST(NULL AS STRING) AS campaign_group, CAST(NULL AS TIMESTAMPTZ) AS time, CAST(NULL AS INTEGER) AS shard, CAST(NULL AS BIGINT) AS log_offset, CAST(NULL AS INTEGER) AS log_index WHERE false$$ END);
 CREATE OR REPLACE TEMPORARY VIEW customers AS FROM query(CASE WHEN len(getvariable('warehouse_files')['customers']) > 0
   THEN $$FROM read_parquet(getvariable('warehouse_files')['customers'])$$
   ELSE $$SELECT CAST(NULL AS STRING) AS customer_id, CAST(NULL AS DATE) AS day, CAST(NULL AS BIGINT) AS purchases, CAST(NULL AS BIGINT) AS shopping_days, CAST(NULL AS DATE) AS first_shopping_day, CAST(NULL AS DATE) AS last_shopping_day, CAST(NULL AS DECIMAL(18,4)) AS spend, CAST(NULL AS DECIMAL(18,4)) AS refunded, CAST(NULL AS DECIMAL(18,4)) AS discount, CAST(NULL AS DECIMAL(18,4)) AS spend_28, CAST(NULL AS DECIMAL(18,4)) AS spend_84, CAST(NULL AS TIMESTAMPTZ) AS last_event, CAST(NULL AS STRING[]) AS audiences, CAST(NULL AS MAP(STRING, STRING)) AS attributes, CAST(NULL AS INTEGER) AS shard, CAST(NULL AS BIGINT) AS log_offset WHERE false$$ END);
@@ -115,6 +118,17 @@ FROM refunds r
 ANTI JOIN withdrawals w ON w.kind = 'refund' AND w.customer_id = r.customer_id AND w.event_id = r.event_id
   AND w.log_offset * 16777216 + w.log_index > r.log_offset * 16777216 + r.log_index
 LEFT JOIN valid_ids v ON v.record_id = r.customer_id;
+
+-- The group of each person in each campaign: treated, held_out, or merged if the person's IDs were in both.
+CREATE OR REPLACE TEMPORARY VIEW valid_assignments AS
+SELECT coalesce(v.visible_id, a.customer_id) AS customer_id, a.campaign_id,
+  CASE WHEN min(a.campaign_group) = max(a.campaign_group) THEN min(a.campaign_group) ELSE 'merged' END AS campaign_group,
+  min(a.time) AS time, a.shard
+FROM assignments a
+ANTI JOIN withdrawals w ON w.kind = 'campaign_assigned' AND w.customer_id = a.customer_id
+  AND w.log_offset * 16777216 + w.log_index > a.log_offset * 16777216 + a.log_index
+LEFT JOIN valid_ids v ON v.record_id = a.customer_id
+GROUP BY a.customer_id, v.visible_id, a.campaign_id, a.shard;
 
 -- Every entry into an audience and every exit.
 CREATE OR REPLACE TEMPORARY VIEW valid_transitions AS

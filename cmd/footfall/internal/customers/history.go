@@ -44,6 +44,8 @@ func describeEvent(ev *footfallv1.Event, names map[string]string) string {
 		return describeCart(k.CartAdd, names)
 	case *footfallv1.Event_CartRemove:
 		return describeCart(k.CartRemove, names)
+	case *footfallv1.Event_CampaignAssigned:
+		return "campaign " + k.CampaignAssigned.GetCampaignId() + ": " + k.CampaignAssigned.GetGroup()
 	case *footfallv1.Event_CampaignReceived:
 		return "campaign " + k.CampaignReceived.GetCampaignId()
 	case *footfallv1.Event_CouponRedeemed:

@@ -239,6 +239,7 @@ const kinds = {
   void: () => ['Withdrawn', 'an earlier event'],
   consent: c => [c.granted ? 'Opted in' : 'Opted out', c.purpose],
   custom: c => ['Event', c.value ? `${c.name}: ${number(c.value)}` : c.name],
+  campaign_assigned: c => [{treated: 'Chosen for a campaign', held_out: 'Held out of a campaign'}[c.group] ?? 'Left out of a campaign', c.campaign_id],
   retract: r => ['Import undone', r.import_id],
 };
 

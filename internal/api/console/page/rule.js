@@ -87,6 +87,8 @@ export function phrase(name, value) {
   const event = events[name.match(/^since\((\w+)\)$/)?.[1]];
   if (event) return last(event, value);
   if (/^(orders\.|custom\()/.test(name)) return chainPhrase(name, value);
+  if (name.startsWith('treated(')) return `${value === 'true' ? 'was' : 'was not'} chosen for the campaign ${quoted(name)[0]}`;
+  if (name.startsWith('held_out(')) return `${value === 'true' ? 'was' : 'was not'} held out of the campaign ${quoted(name)[0]}`;
   if (name.startsWith('received(')) return `${value === 'true' ? 'received' : 'did not receive'} the campaign ${quoted(name)[0]}`;
   const title = name.replace(/^attributes\./, '').replaceAll('_', ' ');
   return `${title} ${typeof value !== 'number' ? value : value > 0 && value < 1 ? share(value) : number(value)}`;

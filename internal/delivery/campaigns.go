@@ -1,0 +1,86 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"footfall/messages/footfallv1"
+)
+
+// Campaigns decides about the transitions by which campaigns send customers. *campaigns.Service
+// implements it.
+type Campaigns interface {
+	// Load reads the definitions unless they were read before.
+	Load(ctx context.Context) error
+	// Replaces reports whether a campaign sends to a destination instead of an audience's entry.
+	Replaces(destination string, t *footfallv1.Transition) bool
+	// Check returns the reason for suppressing a campaign's transition, or "".
+	Check(ctx context.Context, t *footfallv1.Transition) (reason string, err error)
+	// Received records that a destination has accepted a campaign's transition.
+	Received(ctx context.Context, t *footfallv1.Transition) error
+}
+
+// The reasons for which only the transitions of campaigns are suppressed.
+const (
+	campaignEnded suppression = "campaign_ended"
+	frequencyCap  suppression = "frequency_cap"
+)
+
+// SetCampaigns connects the service to the campaigns. Call it before Run.
+func (s *Service) SetCampaigns(c Campaigns) {
+	s.campaigns = c
+	for _, d := range s.destinations {
+		d.campaigns = c
+	}
+}
+
+// loadCampaigns makes sure that the campaigns are known before the first entry is selected.
+func (s *Service) loadCampaigns(ctx context.Context) error {
+	if s.campaigns == nil {
+		return nil
+	}
+	return s.campaigns.Load(ctx)
+}
+
+// Purpose returns the purpose of a destination, and whether the destination exists.
+func (s *Service) Purpose(name string) (purpose string, ok bool) {
+	d, err := s.find(name)
+	if err != nil {
+		return "", false
+	}
+	return d.Purpose, true
+}
+
+// Follows reports whether a destination gets the transitions that a shard of this node stores from
+// now on.
+func (s *Service) Follows(name string, shard int) bool {
+	s.mu.Lock()
+	t := s.terms[shard]
+	s.mu.Unlock()
+	return t != nil && slices.ContainsFunc(t.all(), func(w *worker) bool { return w.d.Name == name && w.isLocated() })
+}
+
+// isReplaced reports whether a campaign sends to the destination instead of a transition.
+func (d *destination) isReplaced(t *footfallv1.Transition) bool {
+	return d.campaigns != nil && d.campaigns.Replaces(d.Name, t)
+}
+
+// checkCampaign returns nil if a campaign's transition may be sent now.
+func (w *worker) checkCampaign(ctx context.Context, t *footfallv1.Transition) error {
+	reason, err := w.d.campaigns.Check(ctx, t)
+	if err == nil && reason != "" {
+		return suppression(reason)
+	}
+	return err
+}
+
+// noteReceived records that the destination has accepted a transition, if a campaign has sent it. It
+// retries, and fails only when ctx ends. The next owner then sends the transition again.
+func (w *worker) noteReceived(ctx context.Context, t *footfallv1.Transition) error {
+	if t.GetCampaign() == "" {
+		return nil
+	}
+	return retry(ctx, backoff.NewConstantBackOff(storeBackoff), func() error { return w.d.campaigns.Received(ctx, t) })
+}

@@ -1,0 +1,13 @@
+package node
+
+import "footfall/internal/campaigns"
+
+// openCampaigns makes the node run the campaigns in the shards that it owns.
+func (n *Node) openCampaigns() {
+	n.campaigns = campaigns.New(campaigns.Options{
+		Host: n.host, Shards: n.cfg.Shards, Store: n.documents, Audiences: n.audiences, Destinations: n.delivery,
+		Now: n.now, Logger: n.logger, Health: &n.health,
+	})
+	n.delivery.SetCampaigns(n.campaigns)
+	n.host.WhileOwned(n.campaigns.RunShard)
+}
