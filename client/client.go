@@ -26,6 +26,7 @@ type Client struct {
 	footfallv1.IngestServiceClient
 	footfallv1.CustomerServiceClient
 	footfallv1.AudienceServiceClient
+	footfallv1.CampaignServiceClient
 	footfallv1.ProductServiceClient
 	footfallv1.ImportServiceClient
 	footfallv1.AdminServiceClient
@@ -110,6 +111,7 @@ func New(conn *grpc.ClientConn) *Client {
 		IngestServiceClient:   footfallv1.NewIngestServiceClient(conn),
 		CustomerServiceClient: footfallv1.NewCustomerServiceClient(conn),
 		AudienceServiceClient: footfallv1.NewAudienceServiceClient(conn),
+		CampaignServiceClient: footfallv1.NewCampaignServiceClient(conn),
 		ProductServiceClient:  footfallv1.NewProductServiceClient(conn),
 		ImportServiceClient:   footfallv1.NewImportServiceClient(conn),
 		AdminServiceClient:    footfallv1.NewAdminServiceClient(conn),

@@ -41,6 +41,7 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 		Imports:       n.documents,
 		Delivery:      n.delivery,
 		Audiences:     n.audiences,
+		Campaigns:     n.campaigns,
 		Catalogue:     n.products,
 		DeadLetters:   n.deadLetters(),
 		LogErr:        n.storage.LogErr,

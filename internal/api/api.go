@@ -46,6 +46,7 @@ type Options struct {
 	Delivery Delivery
 	// Audiences has the definitions of the audiences.
 	Audiences Definitions
+	Campaigns CampaignRunner
 	Catalogue Catalogue
 	// ProductStats returns the shop's product statistics, or nil until they are computed. It may be
 	// nil.
@@ -164,12 +165,13 @@ func New(o Options) (*API, error) {
 	}
 	audiences := &Audiences{
 		host: o.AudienceSizes, id: o.Identity, router: router, now: o.Now, definitions: o.Audiences, customers: customers,
-		delivery: o.Delivery, feeds: feed.New(o.Identity.Shards, router, o.Delivery),
+		campaigns: o.Campaigns, delivery: o.Delivery, feeds: feed.New(o.Identity.Shards, router, o.Delivery),
 	}
+	campaigns := &Campaigns{runner: o.Campaigns, router: router, shards: o.Identity.Shards}
 	products := &Products{catalogue: o.Catalogue}
 	importService := &imports.Service{Host: o.Scans, Store: o.Imports, Admin: admin, Router: router, Shards: o.Identity.Shards, Now: o.Now}
 
-	gateway, err := newGateway(newInProcess(i, ingest, customers, audiences, products, importService, admin))
+	gateway, err := newGateway(newInProcess(i, ingest, customers, audiences, campaigns, products, importService, admin))
 	if err != nil {
 		return nil, err
 	}
@@ -210,12 +212,13 @@ func New(o Options) (*API, error) {
 		footfallv1.RegisterIngestServiceServer(server, ingest)
 		footfallv1.RegisterCustomerServiceServer(server, customers)
 		footfallv1.RegisterAudienceServiceServer(server, audiences)
+		footfallv1.RegisterCampaignServiceServer(server, campaigns)
 		footfallv1.RegisterProductServiceServer(server, products)
 		footfallv1.RegisterImportServiceServer(server, importService)
 		footfallv1.RegisterAdminServiceServer(server, admin)
 		healthpb.RegisterHealthServer(server, &healthServer{a.health, o.Ready})
 		if router != nil {
-			footfallv1.RegisterNodeServiceServer(server, &peerService{cluster: o.Cluster, admin: admin, ingest: ingest, customers: customers, purchases: purchases, transitions: o.Delivery})
+			footfallv1.RegisterNodeServiceServer(server, &peerService{cluster: o.Cluster, admin: admin, ingest: ingest, customers: customers, campaigns: campaigns, purchases: purchases, transitions: o.Delivery})
 		}
 		if inferenceServer != nil {
 			inferencev2.RegisterGRPCInferenceServiceServer(server, inferenceServer)

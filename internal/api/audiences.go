@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -44,6 +45,7 @@ type Audiences struct {
 
 	definitions Definitions
 	customers   *Customers
+	campaigns   CampaignRunner
 
 	delivery Delivery
 	feeds    *feed.Service
@@ -182,6 +184,12 @@ func (s *Audiences) SaveAudience(ctx context.Context, r *footfallv1.SaveAudience
 func (s *Audiences) DeleteAudience(ctx context.Context, r *footfallv1.DeleteAudienceRequest) (*footfallv1.DeleteAudienceResponse, error) {
 	if s.definitions.Get(r.GetName()) == nil {
 		return nil, noAudience(r.GetName())
+	}
+	if err := s.campaigns.Sync(ctx); err != nil {
+		return nil, err
+	}
+	if running := s.campaigns.Using(r.GetName()); len(running) > 0 {
+		return nil, &messages.FieldError{Field: "name", Reason: fmt.Sprintf("%s is used by running campaigns; first stop %s", r.GetName(), strings.Join(running, ", "))}
 	}
 	return &footfallv1.DeleteAudienceResponse{}, s.definitions.Delete(ctx, r.GetName())
 }

@@ -171,12 +171,13 @@ type service struct {
 	impl    any
 }
 
-func newInProcess(i *interceptor, ingest *Ingest, customers *Customers, audiences *Audiences, products *Products, imports footfallv1.ImportServiceServer, admin *Admin) *inProcess {
+func newInProcess(i *interceptor, ingest *Ingest, customers *Customers, audiences *Audiences, campaigns *Campaigns, products *Products, imports footfallv1.ImportServiceServer, admin *Admin) *inProcess {
 	p := &inProcess{interceptor: i, services: map[string]service{}}
 	for desc, impl := range map[*grpc.ServiceDesc]any{
 		&footfallv1.IngestService_ServiceDesc:   ingest,
 		&footfallv1.CustomerService_ServiceDesc: customers,
 		&footfallv1.AudienceService_ServiceDesc: audiences,
+		&footfallv1.CampaignService_ServiceDesc: campaigns,
 		&footfallv1.ProductService_ServiceDesc:  products,
 		&footfallv1.ImportService_ServiceDesc:   imports,
 		&footfallv1.AdminService_ServiceDesc:    admin,

@@ -62,6 +62,7 @@ func newGateway(conn *inProcess) (*runtime.ServeMux, error) {
 	err := errors.Join(
 		footfallv1.RegisterCustomerServiceHandlerClient(context.Background(), mux, footfallv1.NewCustomerServiceClient(conn)),
 		footfallv1.RegisterAudienceServiceHandlerClient(context.Background(), mux, footfallv1.NewAudienceServiceClient(conn)),
+		footfallv1.RegisterCampaignServiceHandlerClient(context.Background(), mux, footfallv1.NewCampaignServiceClient(conn)),
 		footfallv1.RegisterProductServiceHandlerClient(context.Background(), mux, footfallv1.NewProductServiceClient(conn)),
 		footfallv1.RegisterImportServiceHandlerClient(context.Background(), mux, footfallv1.NewImportServiceClient(conn)),
 		footfallv1.RegisterAdminServiceHandlerClient(context.Background(), mux, footfallv1.NewAdminServiceClient(conn)),

@@ -118,6 +118,15 @@ type noProducts struct{ Catalogue }
 
 func (noProducts) Sync(context.Context) (*catalogue.Catalogue, error) { return nil, nil }
 
+// noCampaigns is a CampaignRunner without campaigns. The commands' tests use the real one.
+type noCampaigns struct{ CampaignRunner }
+
+func (noCampaigns) Sync(context.Context) error      { return nil }
+func (noCampaigns) List() []*footfallv1.Campaign    { return nil }
+func (noCampaigns) Get(string) *footfallv1.Campaign { return nil }
+func (noCampaigns) Cap() *footfallv1.FrequencyCap   { return &footfallv1.FrequencyCap{} }
+func (noCampaigns) Using(string) []string           { return nil }
+
 // noDestinations is a Delivery without destinations. Package node tests the real one.
 type noDestinations struct{ Delivery }
 
@@ -343,7 +352,7 @@ func serve(t *testing.T, h testHost, change ...func(*Options)) *served {
 			HTTPAddress: "127.0.0.1:8080", GRPCAddress: "127.0.0.1:8081",
 		},
 		Limits:   Limits{Message: 1 << 20, Ingest: 4 << 20, Query: 5 * time.Second, Streams: 1024, Headers: 10 * time.Second},
-		Trackers: &counted{}, Delivery: noDestinations{}, Catalogue: noProducts{}, Audiences: &definitions{list: []*footfallv1.Audience{}},
+		Trackers: &counted{}, Delivery: noDestinations{}, Campaigns: noCampaigns{}, Catalogue: noProducts{}, Audiences: &definitions{list: []*footfallv1.Audience{}},
 		Ready:   func() Readiness { return Readiness{Ready: true} },
 		LogErr:  func(context.Context) error { return nil },
 		State:   func() string { return "active" },

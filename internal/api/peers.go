@@ -22,6 +22,7 @@ type peerService struct {
 	admin       *Admin
 	ingest      *Ingest
 	customers   *Customers
+	campaigns   *Campaigns
 	purchases   *purchaseSampler
 	transitions feed.Reader
 }

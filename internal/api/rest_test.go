@@ -247,7 +247,7 @@ func (r *requests) EraseCustomer(_ context.Context, m *footfallv1.EraseCustomerR
 func TestSlashesReachTheService(t *testing.T) {
 	service := &requests{}
 	metrics := NewMetrics(prometheus.NewRegistry(), "v-test")
-	conn := newInProcess(&interceptor{metrics: metrics, logger: slog.New(slog.DiscardHandler), queryTimeout: time.Minute, stopping: make(chan struct{})}, nil, nil, nil, nil, nil, nil)
+	conn := newInProcess(&interceptor{metrics: metrics, logger: slog.New(slog.DiscardHandler), queryTimeout: time.Minute, stopping: make(chan struct{})}, nil, nil, nil, nil, nil, nil, nil)
 	customers := conn.services["/footfall.v1.CustomerService/"]
 	customers.impl = service
 	conn.services["/footfall.v1.CustomerService/"] = customers

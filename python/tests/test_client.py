@@ -110,6 +110,16 @@ def test_recommendations(shop: footfall.Client) -> None:
     assert shop.likely_buyers("product:0012", limit=1)["customer_id"].tolist() == ["a/b ü"]
 
 
+def test_a_campaign(shop: footfall.Client) -> None:
+    consent = {"purpose": "sms", "granted": True}
+    event = {"event_id": "yes", "customer_id": "a/b ü", "time": datetime.now(UTC), "consent": consent}
+    shop.publish(pd.DataFrame([event]), wait=True)
+    shop._transport.call("PUT", "/v1/audiences/buyers", body=json.dumps({"where": BUYERS}).encode())
+    assert shop.start_campaign("hello", "buyers", purpose="sms", holdout=0)["state"] == "running"
+    assert shop.treated("hello")["customer_id"].tolist() == ["a/b ü"]
+    assert shop.stop_campaign("hello")["counts"]["suppressed"] == {"no_consent": 2}
+
+
 def test_errors_say_what_to_do(shop: footfall.Client, addresses: tuple[str, str], tmp_path: Path) -> None:
     with pytest.raises(footfall.NotFoundError, match="nobody"):
         shop.customer("nobody")

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from decimal import Decimal
-from typing import Self, cast
+from typing import Literal, Self, cast
 from urllib.parse import quote
 
 import duckdb
@@ -30,6 +30,8 @@ _PAGE_SIZE = 2000
 _MAX_PROFILES = 1000
 # The warehouse may lack the events that others have published in this many seconds.
 _FLUSH_INTERVAL = 60
+# The seconds between two looks at a campaign that is assigning its members.
+_POLL_INTERVAL = 0.2
 # The amounts of a profile, which are text in JSON.
 _MONEY_FIELDS = {"lifetime": ("spend", "discount", "held", "first_day_spend"), "return_forecast": ("money_at_stake",)}
 
@@ -240,6 +242,60 @@ class Client:
             raise IncompleteError("the report lacks events that are not in the warehouse yet; try again", frame)
         return _require_complete(frame, answer["missing"])
 
+    def start_campaign(
+        self,
+        name: str,
+        audience: str,
+        *,
+        destination: str = "",
+        purpose: str = "",
+        holdout: float = 0.1,
+        participants: Literal["members", "entrants"] = "members",
+        days: int = 28,
+        window_days: int = 0,
+        title: str = "",
+    ) -> JSON:
+        """Starts a campaign, and returns it as `campaign` does. report("lift", campaign=name) has its result.
+
+        Args:
+            name: lower-case letters, digits, "_" and "-". It cannot be used again.
+            audience: the name of the audience.
+            destination: the destination that gets the treated customers; without one, call `treated`.
+            purpose: customers must consent to it; by default the destination's purpose.
+            holdout: the share that is held out, from 0 to 0.9.
+            participants: the members of the audience now, or everybody who enters it during the period.
+            days: the length of the period.
+            window_days: for how long a customer's orders count; by default days, but at most 28 for entrants.
+            title: the name that people read.
+        """
+        settings = {"name": name, "title": title, "audience": audience, "destination": destination, "purpose": purpose}
+        numbers = {"holdout": holdout, "days": days, "window_days": window_days}
+        body = _encode({**settings, **numbers, "participants": participants})
+        return self._transport.call("POST", "/v1/campaigns", body=body)
+
+    def campaign(self, name: str) -> JSON:
+        """Returns the settings, the state and the counts of a campaign. get("/v1/campaigns") lists all."""
+        return self.get(_campaign_path(name))
+
+    def stop_campaign(self, name: str) -> JSON:
+        """Stops a campaign permanently, and returns it. Its groups stay."""
+        return self._transport.call("POST", _campaign_path(name) + ":stop", body=b"{}")
+
+    def treated(self, name: str) -> pd.DataFrame:
+        """Returns the treated customers of a campaign who may be contacted now, as `customers` does.
+
+        It first waits until all members of the audience have their group.
+
+        Raises:
+            FootfallError: if the campaign reports a problem that keeps it from assigning them.
+        """
+        while (campaign := self.campaign(name))["counts"]["assigning"]:
+            if campaign["problem"]:
+                raise FootfallError(f"campaign {name}: {campaign['problem']}")
+            time.sleep(_POLL_INTERVAL)
+        frame, missing = self._list("/v1/customers", {"where": campaign["treated_rule"], "guests": True}, None)
+        return _require_complete(frame, missing.union(campaign["counts"]["missing_shards"]))
+
     def recommend(
         self, customer_id: str, *, new: bool = False, limit: int = 10, wait_for: str | None = None
     ) -> pd.DataFrame:
@@ -319,6 +375,10 @@ class Client:
 
 def _customer_path(customer_id: str, call: str) -> str:
     return f"/v1/customers/{quote(str(customer_id), safe='')}/{call}"
+
+
+def _campaign_path(name: str) -> str:
+    return f"/v1/campaigns/{quote(name, safe='')}"
 
 
 def _annotate(frame: pd.DataFrame, answer: JSON) -> pd.DataFrame:
