@@ -2,6 +2,7 @@ package actors
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"time"
@@ -24,7 +25,7 @@ const maxWalks = 16
 // *BusyError, a *NotActiveError, or the error of ctx.
 func (h *Host) Select(ctx context.Context, shard int, sel *listing.Request) (*listing.Page, error) {
 	p := listing.NewPicker(sel)
-	w := &walk{members: p.AudienceKey(), visit: p.Visit}
+	w := &walk{members: p.AudienceKey(), visit: p.Visit, flush: sel.Flush}
 	if after, ok := p.InIDOrder(); ok {
 		w.after, w.stopAt = after, p.Full
 	}
@@ -94,6 +95,8 @@ type walk struct {
 	stopAt        func(id string) bool
 	// visit is called for one customer at a time. It must not keep the arguments.
 	visit func(r *listing.Reader, id string, v fold.Value)
+	// flush, if set, is called by the caller after each time slice and each read of the store.
+	flush func() error
 
 	reader listing.Reader
 	ctx    context.Context //nolint:containedctx // the caller's context
@@ -125,6 +128,9 @@ const (
 	walkFirstBytes = walkBytes / 8
 )
 
+// errWalkPaused asks the caller to flush and to continue the walk.
+var errWalkPaused = errors.New("the walk is paused")
+
 func (h *Host) walk(ctx context.Context, shard int, w *walk) error {
 	s := h.shards[shard]
 	if s.walks.Add(1) > maxWalks {
@@ -134,7 +140,14 @@ func (h *Host) walk(ctx context.Context, shard int, w *walk) error {
 	defer s.walks.Add(-1)
 	w.ctx, w.shard, w.reply = ctx, s, make(chan error, 1)
 	s.send(startWalk{walk: w})
-	if err := await(ctx, w.reply); err != nil || w.complete || w.residentsOnly {
+	err := await(ctx, w.reply)
+	for errors.Is(err, errWalkPaused) {
+		if err = w.flush(); err == nil {
+			s.send(continueWalk{walk: w})
+			err = await(ctx, w.reply)
+		}
+	}
+	if err != nil || w.complete || w.residentsOnly {
 		return err
 	}
 	return w.readStore()
@@ -182,7 +195,11 @@ func (w *walk) step() {
 		}
 		w.next = slot + 1
 		if n++; n%32 == 0 && s.host.cfg.Now().Sub(began) > walkSlice {
-			s.send(continueWalk{walk: w})
+			if w.flush != nil {
+				err = errWalkPaused
+			} else {
+				s.send(continueWalk{walk: w})
+			}
 			return
 		}
 	}
@@ -274,6 +291,9 @@ func (w *walk) readStore() (err error) {
 			done, chunk = done || len(chunk) == 0, nil
 		}) {
 			return w.ctx.Err()
+		}
+		if err == nil && w.flush != nil {
+			err = w.flush()
 		}
 	}
 	return err

@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"slices"
 
@@ -80,4 +82,25 @@ func (c *Client) Customers(ctx context.Context, request *footfallv1.ListCustomer
 			yield(nil, &IncompleteError{slices.Compact(missing)})
 		}
 	}
+}
+
+// Export writes a whole list of customers to w as a file, and returns the file's description. After
+// an error, the bytes that were written are not a complete file.
+func (c *Client) Export(ctx context.Context, request *footfallv1.ExportCustomersRequest, w io.Writer) (*footfallv1.ExportCustomersResponse, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := c.ExportCustomers(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	file, err := stream.Recv()
+	for err == nil {
+		var part *footfallv1.ExportCustomersResponse
+		if part, err = stream.Recv(); errors.Is(err, io.EOF) {
+			return file, nil
+		} else if err == nil {
+			_, err = w.Write(part.GetData())
+		}
+	}
+	return nil, err
 }

@@ -65,6 +65,9 @@ func (n *Node) openAPI(o Options, tables api.Reports, trainings api.Trainings) (
 	if n.members != nil {
 		options.Cluster = n.members
 	}
+	if n.scratch != nil {
+		options.TempDir = n.scratch.dir
+	}
 	if n.scoring != nil {
 		options.Models = n.scoring
 	}

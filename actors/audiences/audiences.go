@@ -136,7 +136,7 @@ func Check(d *footfallv1.Audience) *messages.FieldError {
 	}
 	if d.GetOrder() != "" {
 		text, _ := expression.CutAscending(d.GetOrder())
-		if _, err := expression.Number(text, expression.AnyModel); err != nil {
+		if _, err := expression.Column(text, expression.AnyModel); err != nil {
 			return fieldError("order", err)
 		}
 	}

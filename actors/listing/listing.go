@@ -4,6 +4,8 @@ package listing
 
 import (
 	"cmp"
+	"encoding/binary"
+	"math"
 	"strings"
 
 	"footfall/actors/audiences/expression"
@@ -15,7 +17,7 @@ import (
 type Request struct {
 	// Where is a condition; nil for all customers.
 	Where *expression.Expression
-	// Order is a numeric expression by which customers are sorted, descending unless Ascending is
+	// Order is an expression by which customers are sorted, descending unless Ascending is
 	// set. Without it they are sorted by ID.
 	Order     *expression.Expression
 	Ascending bool
@@ -25,6 +27,12 @@ type Request struct {
 	Unsorted bool
 	// Audience restricts the list to the members of an audience, unless it is empty.
 	Audience string
+	// Words must each be in an ID or attribute of a customer. They are in lower case.
+	Words []string
+	// Consent is a purpose to which customers must consent, unless it is empty.
+	Consent string
+	// Columns are the values to return as cells.
+	Columns []Column
 	// Guests includes guests.
 	Guests bool
 	// Limit is the maximum number of customers, above 0.
@@ -36,6 +44,11 @@ type Request struct {
 	// Each, if set, gets every matching customer in no order, and the page stays empty. It blocks the
 	// shard, and must not keep its argument.
 	Each func(*expression.Source)
+	// EachRow is like Each, but gets the customer's position in the list and the cells.
+	EachRow func(at Cursor, cells []string)
+	// Flush, if set, is called in the caller's goroutine after every few customers. It may block
+	// without blocking the shard, and its error ends the request.
+	Flush func() error
 }
 
 // Cursor is the position of a customer in a list.
@@ -43,12 +56,23 @@ type Cursor struct {
 	// Rank sorts customers, the highest first. It is 0 in lists in order of ID, and negative
 	// infinity without a value.
 	Rank float64
-	ID   string
+	// Collation sorts customers of equal rank, if the list is sorted by a text.
+	Collation string
+	ID        string
 }
 
-// Compare returns a negative number if p comes first. Equal ranks are in order of ID.
+// Compare returns a negative number if p comes first. Equal values are in order of ID.
 func (p Cursor) Compare(b Cursor) int {
-	return cmp.Or(cmp.Compare(b.Rank, p.Rank), strings.Compare(p.ID, b.ID))
+	return cmp.Or(cmp.Compare(b.Rank, p.Rank), strings.Compare(p.Collation, b.Collation), strings.Compare(p.ID, b.ID))
+}
+
+// AppendKey appends bytes that sort as [Cursor.Compare] does.
+func (p Cursor) AppendKey(key []byte) []byte {
+	bits := math.Float64bits(p.Rank)
+	if p.Rank >= 0 {
+		bits = ^bits &^ (1 << 63)
+	}
+	return append(append(binary.BigEndian.AppendUint64(key, bits), p.Collation...), p.ID...)
 }
 
 // Page is the result of a [Request].
@@ -77,4 +101,6 @@ type Customer struct {
 	Reason string
 	// Spend84 is the customer's spend in the last 84 days, in ten-thousandths.
 	Spend84 int64
+	// Cells are the values of the request's columns.
+	Cells []string
 }

@@ -25,7 +25,9 @@ type Picker struct {
 	req   *Request
 	key   uint32 // of the audience
 	after Cursor
-	needs expression.Needs
+	// needs are the facts that select and sort a customer, and cellNeeds those of the columns.
+	needs, cellNeeds expression.Needs
+	cells            []string
 	// best holds one more than the limit, to detect a next page. Once full, it is a heap with the
 	// last customer on top.
 	best              pickHeap
@@ -37,6 +39,9 @@ func NewPicker(req *Request) *Picker {
 	p := &Picker{req: req, needs: needsOf(req.Where) | needsOf(req.Order)}
 	if req.Audience != "" {
 		p.key = audiences.KeyOf(req.Audience)
+	}
+	for _, c := range req.Columns {
+		p.cellNeeds |= needsOf(c.Value)
 	}
 	if req.After != nil {
 		p.after = *req.After
@@ -102,7 +107,10 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 	if p.byID() && !p.req.Count && !p.wanted(at) {
 		return
 	}
-	if p.needs != 0 || p.req.Where != nil || p.req.Order != nil || p.req.Each != nil || p.req.LikelyToBuy != nil {
+	if !p.consentsAndHasWords(r, id, v.Record) {
+		return
+	}
+	if p.req.Where != nil || p.req.Order != nil || p.req.Each != nil || p.req.LikelyToBuy != nil {
 		r.Load(p.needs, id, v)
 		if p.req.Where != nil && !p.req.Where.True(&r.facts) {
 			return
@@ -120,14 +128,20 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 		return
 	}
 	if !p.byID() {
-		at.Rank = rank(p.req, &r.facts, prospect)
+		at.Rank, at.Collation = rank(p.req, &r.facts, prospect)
+	}
+	if p.req.EachRow != nil {
+		r.Load(p.cellNeeds, id, v)
+		p.cells = appendCells(p.cells[:0], p.req.Columns, &r.facts, prospect)
+		p.req.EachRow(at, p.cells)
+		return
 	}
 	if !p.wanted(at) {
 		return
 	}
 	at.ID = strings.Clone(id)
 	one := candidate{Cursor: at, prospect: prospect}
-	if v.Record.Paged() && !v.Record.Shared() && (p.needs|needsOf(p.rule(r)))&expression.History != 0 {
+	if v.Record.Paged() && !v.Record.Shared() && (p.needs|p.cellNeeds|needsOf(p.rule(r)))&expression.History != 0 {
 		one.pages = behavior.PageMap{}
 		pages := r.History(id, v.Record).Pages
 		for n := range v.Record.OrderPages {
@@ -148,19 +162,35 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 	p.best.siftDown(0)
 }
 
-// rank returns the rank of a customer by the order of a selection. A missing value comes last.
-func rank(req *Request, f *expression.Facts, prospect recommend.Prospect) float64 {
-	if req.LikelyToBuy != nil {
-		return prospect.Score
+// consentsAndHasWords reports whether a customer passes the request's Consent and Words.
+func (p *Picker) consentsAndHasWords(r *Reader, id string, rec behavior.Record) bool {
+	if p.req.Consent != "" {
+		if granted, _ := rec.Consent(p.req.Consent, r.AsOf(rec.LastEvent(), r.Now)); !granted {
+			return false
+		}
 	}
-	v, ok := req.Order.Value(f)
-	switch {
+	return len(p.req.Words) == 0 || hasWords(p.req.Words, id, rec)
+}
+
+// rank returns the rank and the collation of a customer by the order of a selection. A missing value
+// comes last.
+func rank(req *Request, f *expression.Facts, prospect recommend.Prospect) (float64, string) {
+	if req.LikelyToBuy != nil {
+		return prospect.Score, ""
+	}
+	if !req.Order.IsNumber() {
+		if text := req.Order.Cell(f); text != "" {
+			return 0, collate(text, req.Ascending)
+		}
+		return math.Inf(-1), ""
+	}
+	switch v, ok := req.Order.Value(f); {
 	case !ok:
-		return math.Inf(-1)
+		return math.Inf(-1), ""
 	case req.Ascending:
-		return -v
+		return -v, ""
 	default:
-		return v
+		return v, ""
 	}
 }
 
@@ -188,7 +218,8 @@ func (p *Picker) Page(r *Reader) *Page {
 		r.History = func(_ string, rec behavior.Record) behavior.History {
 			return behavior.History{Record: rec, Pages: one.pages}
 		}
-		r.Load(p.needs|needsOf(rule), one.ID, v)
+		r.Load(p.needs|p.cellNeeds|needsOf(rule), one.ID, v)
+		c.Cells = appendCells(nil, p.req.Columns, &r.facts, one.prospect)
 		if rule != nil {
 			c.Values = rule.Values(&r.facts, nil)
 		}
@@ -197,9 +228,9 @@ func (p *Picker) Page(r *Reader) *Page {
 		}
 		if p.req.Order != nil {
 			c.Values = p.req.Order.Values(&r.facts, c.Values)
-			if n, ok := p.req.Order.Value(&r.facts); ok {
-				c.Order = n
-			}
+		}
+		if p.req.Order != nil && p.req.Order.IsNumber() {
+			c.Order, _ = p.req.Order.Value(&r.facts)
 		}
 		if p.req.LikelyToBuy != nil {
 			c.Order, c.Reason = one.prospect.Score, one.prospect.Reason()

@@ -80,6 +80,8 @@ type Options struct {
 	Retention erasure.Retention
 	// Uploads serves the paths under /v1/uploads; it may be nil.
 	Uploads http.Handler
+	// TempDir is the folder in which files of customers are sorted; empty means that of the system.
+	TempDir string
 	// Ready returns the response of /readyz. State returns the node's state: joining, active or
 	// draining.
 	Ready func() Readiness
@@ -137,6 +139,8 @@ func New(o Options) (*API, error) {
 		validator: messages.Validator{Shards: o.Identity.Shards, Currency: o.Identity.Currency, Rules: messages.NoRules},
 		names:     &lists.NameChecker{Host: o.Queries, Router: router, Shards: o.Identity.Shards, Now: o.Now},
 	}
+	customers.exporter = &lists.Exporter{Shards: o.Identity.Shards, TempDir: o.TempDir, ReadShard: customers.exportShard}
+	customers.audienceSizes, customers.scanTimeout = o.AudienceSizes, i.timeout("ListCustomers")
 	if customers.productStats = o.ProductStats; o.ProductStats == nil {
 		customers.productStats = func() *productstats.Stats { return nil }
 	}

@@ -214,7 +214,7 @@ func (s *Audiences) TestAudience(ctx context.Context, r *footfallv1.TestAudience
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.customers.list(ctx, &footfallv1.ListCustomersRequest{Where: r.GetWhere(), Limit: limit, Count: true, Guests: true}, "")
+	found, err := s.customers.ListCustomers(ctx, &footfallv1.ListCustomersRequest{Where: r.GetWhere(), Limit: limit, Count: true, Guests: true})
 	if err != nil {
 		return nil, err
 	}
@@ -230,5 +230,5 @@ func (s *Audiences) ListAudienceCustomers(ctx context.Context, r *footfallv1.Lis
 	if a == nil {
 		return nil, noAudience(r.GetName())
 	}
-	return s.customers.list(ctx, &footfallv1.ListCustomersRequest{Order: cmp.Or(r.GetOrder(), a.GetOrder()), Limit: r.GetLimit(), Page: r.GetPage(), Guests: true}, r.GetName())
+	return s.customers.ListCustomers(ctx, &footfallv1.ListCustomersRequest{Audience: r.GetName(), Order: cmp.Or(r.GetOrder(), a.GetOrder()), Limit: r.GetLimit(), Page: r.GetPage()})
 }

@@ -50,9 +50,13 @@ type Customers struct {
 	admin   *Admin
 	metrics *Metrics
 	// definitions has the audiences, which memberships refer to.
-	definitions Definitions
-	catalogue   Catalogue
-	names       *lists.NameChecker
+	definitions   Definitions
+	catalogue     Catalogue
+	names         *lists.NameChecker
+	exporter      *lists.Exporter
+	audienceSizes AudienceHost
+	// scanTimeout bounds a pass over the customers of a shard.
+	scanTimeout time.Duration
 	eraser      *erasure.Eraser
 	validator   messages.Validator
 	// productStats returns nil until the statistics are computed.

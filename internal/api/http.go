@@ -263,6 +263,8 @@ func (s *server) handler() (http.Handler, error) {
 			writeRoutingError(w, r, http.StatusMethodNotAllowed)
 		case r.URL.Path == "/v1/transitions" && r.Method == http.MethodGet:
 			s.audiences.serveTransitions(s.interceptor, w, r)
+		case r.URL.Path == exportPath && (r.Method == http.MethodGet || r.Method == http.MethodHead):
+			s.audiences.customers.serveExport(s.interceptor, w, r)
 		case s.uploads != nil && strings.HasPrefix(r.URL.Path, "/v1/uploads"):
 			s.serveUploads(w, r)
 		// ServeMux would redirect to a cleaned path, and customer IDs may contain ".." or "//".

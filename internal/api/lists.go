@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -24,15 +27,11 @@ const (
 	defaultListLimit = 100
 	// maxListLimit bounds the customers of one response.
 	maxListLimit = 2000
+	maxColumns   = 100
 )
 
 // ListCustomers implements the gRPC service.
 func (s *Customers) ListCustomers(ctx context.Context, r *footfallv1.ListCustomersRequest) (*footfallv1.ListCustomersResponse, error) {
-	return s.list(ctx, r, "")
-}
-
-// list returns customers of all shards; with an audience, only its members.
-func (s *Customers) list(ctx context.Context, r *footfallv1.ListCustomersRequest, audience string) (*footfallv1.ListCustomersResponse, error) {
 	r = proto.CloneOf(r)
 	switch {
 	case r.GetLimit() == 0:
@@ -40,28 +39,91 @@ func (s *Customers) list(ctx context.Context, r *footfallv1.ListCustomersRequest
 	case r.GetLimit() > maxListLimit:
 		return nil, &messages.FieldError{Field: "limit", Reason: fmt.Sprintf("must be at most %d; ask for the next page to get more", maxListLimit)}
 	}
-	sel, err := s.compileSelection(ctx, r)
+	sel, names, err := s.prepareList(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if sel.LikelyToBuy != nil && r.GetPage() == "" {
-		if err := s.checkTarget(ctx, sel.LikelyToBuy.Target()); err != nil {
-			return nil, err
+	out, err := lists.Collect(ctx, r, s.id.Shards, s.selectCustomers)
+	if err != nil {
+		return nil, err
+	}
+	for i, c := range sel.Columns {
+		out.Columns = append(out.Columns, &footfallv1.ListColumn{Name: names[i], Type: string(c.Type())})
+	}
+	if r.GetPage() == "" {
+		out.Warnings = append(s.listWarnings(ctx, sel), consentWarnings(r, len(out.GetCustomers())+len(out.GetMissing()) == 0)...)
+	}
+	return out, nil
+}
+
+// prepareList validates a client's request, and replaces its columns by the expressions that the
+// owners of the shards compute. names are the columns as the client wrote them.
+func (s *Customers) prepareList(ctx context.Context, r *footfallv1.ListCustomersRequest) (sel *listing.Request, names []string, err error) {
+	names = lists.SplitColumns(r.GetColumns())
+	switch {
+	case len(names) > maxColumns:
+		return nil, nil, &messages.FieldError{Field: "columns", Reason: fmt.Sprintf("must be at most %d, not %d", maxColumns, len(names))}
+	case len(r.GetSearch()) > messages.MaxAttributeValue:
+		return nil, nil, &messages.FieldError{Field: "search", Reason: fmt.Sprintf("must have at most %d bytes", messages.MaxAttributeValue)}
+	case len(r.GetConsent()) > messages.MaxPurpose:
+		return nil, nil, &messages.FieldError{Field: "consent", Reason: fmt.Sprintf("must be a purpose of at most %d bytes, such as email", messages.MaxPurpose)}
+	case r.GetAudience() != "" && s.definitions.Get(r.GetAudience()) == nil:
+		return nil, nil, noAudience(r.GetAudience())
+	}
+	models := sync.OnceValue(func() []string { return s.modelNames(ctx) })
+	r.Columns = slices.Clone(names)
+	for i, name := range names {
+		if expression.IsFreeName(name) && !isProspectColumn(r, name) && !slices.Contains(models(), name) {
+			r.Columns[i] = expression.AttributeColumn(name)
 		}
 	}
-	out, err := lists.Collect(ctx, r, audience, s.id.Shards, s.selectCustomers)
-	if err == nil && r.GetPage() == "" {
-		out.Warnings = s.names.Warnings(ctx, sel.Where, sel.Order)
-		if sel.LikelyToBuy != nil && s.productStats() == nil {
-			out.Warnings = append(out.Warnings, warningNoStats)
-		}
+	if sel, err = s.compileSelection(ctx, r); err == nil && sel.LikelyToBuy != nil && r.GetPage() == "" {
+		err = s.checkTarget(ctx, sel.LikelyToBuy.Target())
 	}
-	return out, err
+	return sel, names, err
+}
+
+// isProspectColumn reports whether a column is the score or the reason of a likely buyer.
+func isProspectColumn(r *footfallv1.ListCustomersRequest, name string) bool {
+	return r.GetLikelyToBuy() != "" && (name == listing.ScoreColumn || name == listing.ReasonColumn)
+}
+
+// listWarnings returns the warnings about the names in a request.
+func (s *Customers) listWarnings(ctx context.Context, sel *listing.Request) []string {
+	expressions := []*expression.Expression{sel.Where, sel.Order}
+	for _, c := range sel.Columns {
+		expressions = append(expressions, c.Value)
+	}
+	warnings := s.names.Warnings(ctx, expressions...)
+	if sel.LikelyToBuy != nil && s.productStats() == nil {
+		warnings = append(warnings, warningNoStats)
+	}
+	return warnings
+}
+
+// consentWarnings explains an empty list that requires consent.
+func consentWarnings(r *footfallv1.ListCustomersRequest, empty bool) []string {
+	if !empty || r.GetConsent() == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("nobody in this list consents to %q; a customer who has not decided does not consent", r.GetConsent())}
 }
 
 // compileSelection compiles the expressions of a request.
 func (s *Customers) compileSelection(ctx context.Context, r *footfallv1.ListCustomersRequest) (sel *listing.Request, err error) {
-	sel = &listing.Request{Limit: int(r.GetLimit()), Count: r.GetCount(), Guests: r.GetGuests(), Unsorted: r.GetUnsorted()}
+	sel = &listing.Request{
+		Limit: int(r.GetLimit()), Count: r.GetCount(), Guests: r.GetGuests() || r.GetAudience() != "", Unsorted: r.GetUnsorted(),
+		Audience: r.GetAudience(), Consent: r.GetConsent(), Words: strings.Fields(strings.ToLower(r.GetSearch())),
+	}
+	for i, text := range r.GetColumns() {
+		c := listing.Column{Name: text}
+		if !isProspectColumn(r, text) {
+			if c.Value, err = s.compile(ctx, fmt.Sprintf("columns[%d]", i), text, expression.Column); err != nil {
+				return nil, err
+			}
+		}
+		sel.Columns = append(sel.Columns, c)
+	}
 	if r.GetWhere() != "" {
 		if sel.Where, err = s.compile(ctx, "where", r.GetWhere(), expression.Condition); err != nil {
 			return nil, err
@@ -69,7 +131,7 @@ func (s *Customers) compileSelection(ctx context.Context, r *footfallv1.ListCust
 	}
 	if r.GetOrder() != "" {
 		text, ascending := expression.CutAscending(r.GetOrder())
-		if sel.Order, err = s.compile(ctx, "order", text, expression.Number); err != nil {
+		if sel.Order, err = s.compile(ctx, "order", text, expression.Column); err != nil {
 			return nil, err
 		}
 		sel.Ascending = ascending
@@ -156,7 +218,6 @@ func (s *Customers) selectLocal(ctx context.Context, r *footfallv1.SelectCustome
 	if err != nil {
 		return nil, err
 	}
-	sel.Audience = r.GetAudience()
 	if r.GetAfter() != nil {
 		after := lists.SortKey(r.GetAfter())
 		sel.After = &after
@@ -169,7 +230,7 @@ func (s *Customers) selectLocal(ctx context.Context, r *footfallv1.SelectCustome
 	for i := range found.Customers {
 		c := &found.Customers[i]
 		out.Customers = append(out.Customers, renderListed(c))
-		out.Cursors = append(out.Cursors, &footfallv1.ListCursor{Rank: c.Place.Rank, CustomerId: c.Place.ID})
+		out.Cursors = append(out.Cursors, lists.CursorOf(c.Place))
 	}
 	return out, nil
 }
@@ -178,7 +239,7 @@ func renderListed(c *listing.Customer) *footfallv1.ListedCustomer {
 	total := c.Record.Lifetime()
 	out := &footfallv1.ListedCustomer{
 		CustomerId: c.Place.ID, Purchases: total.Purchases, Spend: messages.FormatMoney(total.Spend), Spend_84: messages.FormatMoney(c.Spend84),
-		Segment: c.Segment, Audiences: c.Audiences,
+		Segment: c.Segment, Audiences: c.Audiences, Cells: c.Cells,
 	}
 	if name := c.Record.KnownAs(); name != "" {
 		out.CustomerId = name

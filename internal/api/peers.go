@@ -48,6 +48,22 @@ func (s *peerService) SelectCustomers(ctx context.Context, r *footfallv1.SelectC
 	return s.customers.selectCustomers(ctx, r)
 }
 
+// ExportShard implements the gRPC service.
+func (s *peerService) ExportShard(r *footfallv1.ExportShardRequest, stream footfallv1.NodeService_ExportShardServer) error {
+	if err := s.checkShard(r.GetShard()); err != nil {
+		return err
+	}
+	return s.customers.exportShard(stream.Context(), r, stream.Send)
+}
+
+// ProfileShard implements the gRPC service.
+func (s *peerService) ProfileShard(ctx context.Context, r *footfallv1.ProfileShardRequest) (*footfallv1.ProfileShardResponse, error) {
+	if err := s.checkShard(r.GetShard()); err != nil {
+		return nil, err
+	}
+	return s.customers.profileShard(ctx, r)
+}
+
 // FindNames implements the gRPC service.
 func (s *peerService) FindNames(ctx context.Context, r *footfallv1.FindNamesRequest) (*footfallv1.FindNamesResponse, error) {
 	for _, shard := range r.GetShards() {

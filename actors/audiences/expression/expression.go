@@ -32,6 +32,8 @@ type Expression struct {
 	shopVariables []int
 	// customs are the names of the custom events that the expression reads.
 	customs []string
+	// columnType is set by Column.
+	columnType ColumnType
 }
 
 // audienceName is the name in "NAME" in audiences, with its position.

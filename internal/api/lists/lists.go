@@ -1,4 +1,4 @@
-// Package lists merges the shards' parts of a list of customers into pages, and warns of
+// Package lists merges the shards' parts of a list of customers into pages and files, and warns of
 // unknown names in expressions.
 package lists
 
@@ -17,14 +17,14 @@ import (
 // SelectFunc returns one shard's part of a list from the shard's owner.
 type SelectFunc func(context.Context, *footfallv1.SelectCustomersRequest) (*footfallv1.SelectCustomersResponse, error)
 
-// Collect returns one page of a list over all shards; with an audience, only its members. The
-// request must be valid and have a limit. Unserved shards are listed as missing.
-func Collect(ctx context.Context, r *footfallv1.ListCustomersRequest, audience string, shards int, selectShard SelectFunc) (*footfallv1.ListCustomersResponse, error) {
-	from, err := parsePage(r, audience)
+// Collect returns one page of a list over all shards. The request must be valid and have a limit.
+// Unserved shards are listed as missing.
+func Collect(ctx context.Context, r *footfallv1.ListCustomersRequest, shards int, selectShard SelectFunc) (*footfallv1.ListCustomersResponse, error) {
+	from, err := parsePage(r)
 	if err != nil {
 		return nil, err
 	}
-	l := &lister{shards: shards, selectShard: selectShard, request: proto.CloneOf(r), audience: audience, from: from}
+	l := &lister{shards: shards, selectShard: selectShard, request: proto.CloneOf(r), from: from}
 	l.request.Page = ""
 	if l.isSorted() {
 		l.mergeSorted(ctx)
@@ -36,7 +36,12 @@ func Collect(ctx context.Context, r *footfallv1.ListCustomersRequest, audience s
 
 // SortKey converts a cursor to the sort key that shards use.
 func SortKey(c *footfallv1.ListCursor) listing.Cursor {
-	return listing.Cursor{Rank: c.GetRank(), ID: c.GetCustomerId()}
+	return listing.Cursor{Rank: c.GetRank(), Collation: string(c.GetCollation()), ID: c.GetCustomerId()}
+}
+
+// CursorOf is the inverse of [SortKey].
+func CursorOf(key listing.Cursor) *footfallv1.ListCursor {
+	return &footfallv1.ListCursor{Rank: key.Rank, Collation: []byte(key.Collation), CustomerId: key.ID}
 }
 
 // lister collects a list from the owners of the shards.
@@ -44,7 +49,6 @@ type lister struct {
 	shards      int
 	selectShard SelectFunc
 	request     *footfallv1.ListCustomersRequest
-	audience    string
 	from        page
 
 	parts   []*footfallv1.SelectCustomersResponse // by shard; nil if not fetched or missing
@@ -64,7 +68,7 @@ func (l *lister) fetchShards(ctx context.Context, from, to, limit int) {
 	for shard := from; shard < to; shard++ {
 		list := proto.CloneOf(l.request)
 		list.Limit = uint32(limit)
-		r := &footfallv1.SelectCustomersRequest{Shard: uint32(shard), List: list, Audience: l.audience}
+		r := &footfallv1.SelectCustomersRequest{Shard: uint32(shard), List: list}
 		if l.from.after != nil && (shard == l.from.shard || l.isSorted()) {
 			r.After = l.from.after
 		}
@@ -113,8 +117,7 @@ func (l *lister) mergeSorted(ctx context.Context) {
 		l.out = append(l.out, e.c)
 	}
 	if more && len(all) > 0 {
-		last := all[len(all)-1].key
-		l.next = &page{after: &footfallv1.ListCursor{Rank: last.Rank, CustomerId: last.ID}}
+		l.next = &page{after: CursorOf(all[len(all)-1].key)}
 	}
 }
 
@@ -161,7 +164,7 @@ func (l *lister) response(ctx context.Context) (*footfallv1.ListCustomersRespons
 	slices.Sort(l.missing)
 	out := &footfallv1.ListCustomersResponse{Customers: l.out, Missing: l.missing}
 	if l.next != nil {
-		out.NextPage = l.next.token(l.request, l.audience)
+		out.NextPage = l.next.token(l.request)
 	}
 	if l.request.GetCount() {
 		out.Total, out.Population = new(uint64), new(uint64)

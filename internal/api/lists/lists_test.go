@@ -47,7 +47,7 @@ func TestPagesHaveEachCustomerOnce(t *testing.T) {
 			r := &footfallv1.ListCustomersRequest{Order: order, Limit: limit, Count: limit%2 == 0}
 			var got []string
 			for range len(want) + 1 {
-				page, err := Collect(t.Context(), r, "", 4, selectShard)
+				page, err := Collect(t.Context(), r, 4, selectShard)
 				require.NoError(t, err)
 				require.LessOrEqual(t, len(page.GetCustomers()), int(limit))
 				if r.GetCount() {
@@ -67,13 +67,13 @@ func TestPagesHaveEachCustomerOnce(t *testing.T) {
 
 func TestUnservedShardIsMissing(t *testing.T) {
 	r := &footfallv1.ListCustomersRequest{Limit: 10}
-	page, err := Collect(t.Context(), r, "", 3, shardsOf([]string{"a"}, nil, []string{"b"}))
+	page, err := Collect(t.Context(), r, 3, shardsOf([]string{"a"}, nil, []string{"b"}))
 	require.NoError(t, err)
 	require.Len(t, page.GetCustomers(), 2)
 	require.Equal(t, []uint32{1}, page.GetMissing())
 
 	corrupt := errors.New("a corrupt record")
-	_, err = Collect(t.Context(), r, "", 3, func(context.Context, *footfallv1.SelectCustomersRequest) (*footfallv1.SelectCustomersResponse, error) {
+	_, err = Collect(t.Context(), r, 3, func(context.Context, *footfallv1.SelectCustomersRequest) (*footfallv1.SelectCustomersResponse, error) {
 		return nil, corrupt
 	})
 	require.ErrorIs(t, err, corrupt, "any other error fails the list")
@@ -81,9 +81,9 @@ func TestUnservedShardIsMissing(t *testing.T) {
 
 func TestPageOfAnotherList(t *testing.T) {
 	selectShard := shardsOf([]string{"a", "b"})
-	first, err := Collect(t.Context(), &footfallv1.ListCustomersRequest{Limit: 1}, "", 1, selectShard)
+	first, err := Collect(t.Context(), &footfallv1.ListCustomersRequest{Limit: 1}, 1, selectShard)
 	require.NoError(t, err)
-	_, err = Collect(t.Context(), &footfallv1.ListCustomersRequest{Limit: 1, Page: first.GetNextPage()}, "lapsed", 1, selectShard)
+	_, err = Collect(t.Context(), &footfallv1.ListCustomersRequest{Limit: 1, Page: first.GetNextPage(), Audience: "lapsed"}, 1, selectShard)
 	var invalid *messages.FieldError
 	require.ErrorAs(t, err, &invalid)
 	require.Equal(t, "page", invalid.Field)

@@ -18,16 +18,16 @@ type page struct {
 }
 
 // digest identifies a list, so that a page token cannot be used for another list.
-func digest(r *footfallv1.ListCustomersRequest, audience string) uint32 {
+func digest(r *footfallv1.ListCustomersRequest) uint32 {
 	h := fnv.New32a()
-	fmt.Fprintf(h, "%q %q %q %t %t %q", r.GetWhere(), r.GetOrder(), r.GetLikelyToBuy(), r.GetGuests(), r.GetUnsorted(), audience)
+	fmt.Fprintf(h, "%q %q %q %t %t %q %q %q", r.GetWhere(), r.GetOrder(), r.GetLikelyToBuy(), r.GetGuests(), r.GetUnsorted(), r.GetAudience(), r.GetSearch(), r.GetConsent())
 	return h.Sum32()
 }
 
 // token encodes the page as a SelectCustomersRequest whose limit holds the digest of the list.
-func (p page) token(r *footfallv1.ListCustomersRequest, audience string) string {
+func (p page) token(r *footfallv1.ListCustomersRequest) string {
 	b, err := proto.Marshal(&footfallv1.SelectCustomersRequest{
-		Shard: uint32(p.shard), After: p.after, List: &footfallv1.ListCustomersRequest{Limit: digest(r, audience)},
+		Shard: uint32(p.shard), After: p.after, List: &footfallv1.ListCustomersRequest{Limit: digest(r)},
 	})
 	if err != nil {
 		panic(err) // IDs are valid texts
@@ -35,7 +35,7 @@ func (p page) token(r *footfallv1.ListCustomersRequest, audience string) string 
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-func parsePage(r *footfallv1.ListCustomersRequest, audience string) (page, error) {
+func parsePage(r *footfallv1.ListCustomersRequest) (page, error) {
 	if r.GetPage() == "" {
 		return page{}, nil
 	}
@@ -44,7 +44,7 @@ func parsePage(r *footfallv1.ListCustomersRequest, audience string) (page, error
 	if err == nil {
 		err = proto.Unmarshal(b, &p)
 	}
-	if err != nil || p.GetList().GetLimit() != digest(r, audience) {
+	if err != nil || p.GetList().GetLimit() != digest(r) {
 		return page{}, &messages.FieldError{Field: "page", Reason: "must be next_page of a response to the same request"}
 	}
 	return page{int(p.GetShard()), p.GetAfter()}, nil

@@ -3,10 +3,10 @@ package customers
 import (
 	"cmp"
 	"context"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -21,15 +21,16 @@ import (
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
-	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
 // listOptions are the flags of 'footfall customers'.
 type listOptions struct {
-	where, order, likelyToBuy, out string
-	limit                          int
-	guests                         bool
+	where, audience, search, consent string
+	order, likelyToBuy, out          string
+	columns                          []string
+	limit                            int
+	guests, excel                    bool
 }
 
 // PageSize is the maximum number of customers in one response.
@@ -45,11 +46,16 @@ func NewListCommand(app *cli.App) *cobra.Command {
 totals, attributes, scores, the segment and audiences; see docs/reference/expressions.md for all
 names.
 
+A column is an expression, the name of an attribute, email, last_purchase, audiences or
+also_known_as. With --out the file has all customers, or the command fails and writes none.
+
 With --likely-to-buy, list the customers who are most likely to buy a product or from a category,
 each with a reason.`,
 		Example: `  footfall customers --where 'spend_84 > 200 && since(purchase) > days(30)'
   footfall customers --where 'churn_risk > 0.7' --order spend_84        # the highest spend first
-  footfall customers --where '"first_order" in audiences' --out new.csv # all of them, into a file
+  footfall customers --audience first_order --out new.csv               # all of them, into a file
+  footfall customers --columns email,city,spend --consent email --out mail.csv
+  footfall customers --search 'ann berlin'                              # in any ID or attribute
   footfall customers --order 'since(purchase) asc' --limit 5            # the latest buyers
   footfall customers --likely-to-buy category:Coffee --limit 500 --out coffee.csv`,
 		Args: cobra.NoArgs,
@@ -58,6 +64,11 @@ each with a reason.`,
 		},
 	}
 	cmd.Flags().StringVar(&opts.where, "where", "", "the `EXPRESSION` that is true for the customers; all customers without it")
+	cmd.Flags().StringVar(&opts.audience, "audience", "", "only the members of the audience with this `NAME`, guests included")
+	cmd.Flags().StringVar(&opts.search, "search", "", "only customers who have each of these `WORDS` in an ID or attribute")
+	cmd.Flags().StringVar(&opts.consent, "consent", "", "only customers who consent to this `PURPOSE`, such as email")
+	cmd.Flags().StringArrayVar(&opts.columns, "columns", nil, "the `COLUMNS`, separated by commas; without it a summary and the variables of the expressions")
+	cmd.Flags().BoolVar(&opts.excel, "excel", false, "write the CSV file so that spreadsheets keep leading zeros and long numbers; not for mail tools")
 	cmd.Flags().StringVar(&opts.order, "order", "", "list the customers with the highest value of this `EXPRESSION` first; with \" asc\" at its end the lowest")
 	cmd.Flags().StringVar(&opts.likelyToBuy, "likely-to-buy", "", "list the most likely buyers of this `TARGET` first: a product ID, category:NAME, brand:NAME or department:NAME")
 	cmd.Flags().IntVar(&opts.limit, "limit", 0, "maximum number of customers (20, with --out all)")
@@ -77,14 +88,17 @@ func runList(ctx context.Context, app *cli.App, opts *listOptions) error {
 	if err != nil {
 		return err
 	}
-	if opts.out != "" {
-		return exportCustomers(ctx, app, c, opts)
+	if opts.out != "" || opts.excel {
+		return Export(ctx, app, c, opts.request(), opts.out, opts.excel)
 	}
 	return listCustomers(ctx, app, c, opts)
 }
 
 func (q *listOptions) request() *footfallv1.ListCustomersRequest {
-	return &footfallv1.ListCustomersRequest{Where: q.where, Order: q.order, LikelyToBuy: q.likelyToBuy, Guests: q.guests}
+	return &footfallv1.ListCustomersRequest{
+		Where: q.where, Audience: q.audience, Search: q.search, Consent: q.consent, Guests: q.guests,
+		Order: q.order, LikelyToBuy: q.likelyToBuy, Columns: q.columns, Limit: uint32(min(q.limit, math.MaxUint32)),
+	}
 }
 
 // listCustomers prints some customers as a table.
@@ -104,7 +118,11 @@ func listCustomers(ctx context.Context, app *cli.App, c *client.Client, q *listO
 		return err
 	}
 	if len(list.GetCustomers()) > 0 {
-		if err := app.PrintTable(q.table(list.GetCustomers(), cluster)); err != nil {
+		t := q.table(list.GetCustomers(), cluster)
+		if len(list.GetColumns()) > 0 {
+			t = chosenTable(list)
+		}
+		if err := app.PrintTable(t); err != nil {
 			return err
 		}
 	}
@@ -163,7 +181,7 @@ func (q *listOptions) variables() (out []string) {
 		add(expression.Condition(q.where, expression.AnyModel))
 	}
 	if q.order != "" {
-		add(expression.Number(strings.TrimSuffix(q.order, " asc"), expression.AnyModel))
+		add(expression.Column(strings.TrimSuffix(q.order, " asc"), expression.AnyModel))
 	}
 	return out
 }
@@ -176,178 +194,75 @@ func variableText(c *footfallv1.ListedCustomer, name string) string {
 	return c.GetTexts()[name]
 }
 
-// exportCustomers writes all matching customers to a file, atomically.
-func exportCustomers(ctx context.Context, app *cli.App, c *client.Client, q *listOptions) error {
-	var newWriter func(io.Writer, *listOptions) customerWriter
-	switch filepath.Ext(q.out) {
-	case ".csv":
-		newWriter = newCSVCustomers
-	case ".ndjson", ".jsonl":
-		newWriter = newJSONCustomers
+// Export writes a whole list of customers to a file, whose extension names its format. With excel,
+// spreadsheets keep leading zeros and long numbers. The file appears only when it is complete.
+func Export(ctx context.Context, app *cli.App, c *client.Client, list *footfallv1.ListCustomersRequest, path string, excel bool) error {
+	r := &footfallv1.ExportCustomersRequest{List: list}
+	switch extension := strings.ToLower(filepath.Ext(path)); {
+	case extension == ".csv" && excel:
+		r.Format = "excel"
+	case extension == ".csv":
+		r.Format = "csv"
+	case excel:
+		return cli.Usagef("--excel needs --out FILE.csv")
+	case extension == ".ndjson" || extension == ".jsonl":
+		r.Format = "ndjson"
 	default:
-		return cli.Usagef("--out %s: the name must end with .csv or .ndjson", q.out)
+		return cli.Usagef("--out %s: the name must end with .csv or .ndjson", path)
 	}
-	f, err := renameio.NewPendingFile(q.out, renameio.WithTempDir(filepath.Dir(q.out)), renameio.WithStaticPermissions(0o600))
+	f, err := renameio.NewPendingFile(path, renameio.WithTempDir(filepath.Dir(path)), renameio.WithStaticPermissions(0o600))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.Cleanup() }() // the error of the write matters more
-	w := newWriter(f, q)
-	p := app.NewProgress("customers", -1)
-	defer p.End()
-	written := 0
-	write := func(customer *footfallv1.ListedCustomer) error {
-		written++
-		return w.write(customer)
-	}
-	missing, warnings, err := q.forEach(ctx, c, write, func(n int) { p.Update(int64(n), "") })
-	if err == nil {
-		err = w.flush()
-	}
-	if err == nil {
-		err = f.CloseAtomicallyReplace()
-	}
-	if err != nil {
+	p := &progressWriter{progress: app.NewProgressOf("bytes written", -1, "B")}
+	file, err := c.Export(ctx, r, io.MultiWriter(f, p))
+	if p.progress.End(); err != nil {
 		return err
 	}
-	p.End()
-	PrintWarnings(app, warnings)
-	fmt.Fprintf(app.Err, "%s in %s\n", format.Plural(written, "customer"), q.out)
-	return cli.MissingShardsError(missing)
+	if err := f.CloseAtomicallyReplace(); err != nil {
+		return err
+	}
+	PrintWarnings(app, file.GetWarnings())
+	fmt.Fprintf(app.Err, "%s in %s\n", format.Plural(int(file.GetCustomers()), "customer"), path)
+	if text := file.GetFragileText(); text != "" {
+		fmt.Fprintf(app.Err, "A spreadsheet would change texts such as %s. To open the file in one, write it with --excel.\n", text)
+	}
+	return nil
 }
 
-// forEach calls do for every customer in order, and progress with the number of customers read so
-// far.
-func (q *listOptions) forEach(ctx context.Context, c *client.Client, do func(*footfallv1.ListedCustomer) error, progress func(int)) (missing []uint32, warnings []string, err error) {
-	r := q.request()
-	// A node would read all customers for each page of a long sorted list.
-	sortLocally := (q.order != "" || q.likelyToBuy != "") && (q.limit == 0 || q.limit > PageSize)
-	r.Unsorted = sortLocally
-	var all []*footfallv1.ListedCustomer
-	for read := 0; ; {
-		r.Limit = PageSize
-		if q.limit > 0 && !sortLocally {
-			r.Limit = uint32(min(q.limit-read, PageSize))
-		}
-		list, err := c.ListCustomers(ctx, r)
-		if err != nil {
-			return nil, nil, err
-		}
-		warnings = append(warnings, list.GetWarnings()...)
-		for _, shard := range list.GetMissing() {
-			if !slices.Contains(missing, shard) {
-				missing = append(missing, shard)
-			}
-		}
-		if sortLocally {
-			all = append(all, list.GetCustomers()...)
+// progressWriter reports the number of bytes written to it.
+type progressWriter struct {
+	progress *cli.Progress
+	written  int64
+}
+
+func (w *progressWriter) Write(data []byte) (int, error) {
+	w.written += int64(len(data))
+	w.progress.Update(w.written, "")
+	return len(data), nil
+}
+
+// chosenTable returns a table with the requested columns.
+func chosenTable(list *footfallv1.ListCustomersResponse) table.Writer {
+	var columns []string
+	for _, c := range list.GetColumns() {
+		if slices.Contains([]string{"number", "money", "share", "days"}, c.GetType()) {
+			columns = append(columns, ">"+c.GetName())
 		} else {
-			for _, customer := range list.GetCustomers() {
-				if err := do(customer); err != nil {
-					return nil, nil, err
-				}
-			}
-		}
-		read += len(list.GetCustomers())
-		progress(read)
-		if r.Page = list.GetNextPage(); r.GetPage() == "" || !sortLocally && read == q.limit {
-			break
+			columns = append(columns, c.GetName())
 		}
 	}
-	ascending := strings.HasSuffix(q.order, " asc")
-	slices.SortStableFunc(all, func(a, b *footfallv1.ListedCustomer) int {
-		switch {
-		case a.Order == nil || b.Order == nil:
-			return cmp.Compare(missingLast(a), missingLast(b))
-		case ascending:
-			return cmp.Compare(a.GetOrder(), b.GetOrder())
-		default:
-			return cmp.Compare(b.GetOrder(), a.GetOrder())
+	t := format.NewTable(columns...)
+	for _, customer := range list.GetCustomers() {
+		var row table.Row
+		for _, cell := range customer.GetCells() {
+			row = append(row, cell)
 		}
-	})
-	if q.limit > 0 {
-		all = all[:min(q.limit, len(all))]
+		t.AppendRow(row)
 	}
-	for _, customer := range all {
-		if err := do(customer); err != nil {
-			return nil, nil, err
-		}
-	}
-	return missing, warnings, nil
+	return t
 }
-
-func missingLast(c *footfallv1.ListedCustomer) int {
-	if c.Order == nil {
-		return 1
-	}
-	return 0
-}
-
-type customerWriter interface {
-	write(c *footfallv1.ListedCustomer) error
-	flush() error
-}
-
-type csvCustomers struct {
-	w         *csv.Writer
-	variables []string
-	reasons   bool // adds the score and the reason of likely buyers
-	row       []string
-}
-
-func newCSVCustomers(w io.Writer, q *listOptions) customerWriter {
-	header := []string{"customer_id", "last_purchase", "purchases", "spend", "spend_84", "segment", "audiences"}
-	c := &csvCustomers{w: csv.NewWriter(w), reasons: q.likelyToBuy != ""}
-	for _, name := range q.variables() {
-		if !slices.Contains(header, name) {
-			c.variables = append(c.variables, name)
-		}
-	}
-	header = append(header, c.variables...)
-	if c.reasons {
-		header = append(header, "score", "reason")
-	}
-	_ = c.w.Write(header) // flush returns the error
-	return c
-}
-
-func (c *csvCustomers) write(customer *footfallv1.ListedCustomer) error {
-	last := ""
-	if customer.GetLastPurchase() != nil {
-		last = customer.GetLastPurchase().AsTime().Format(time.RFC3339)
-	}
-	c.row = append(c.row[:0], customer.GetCustomerId(), last, strconv.FormatUint(customer.GetPurchases(), 10), customer.GetSpend(), customer.GetSpend_84(), customer.GetSegment(), strings.Join(customer.GetAudiences(), " "))
-	for _, name := range c.variables {
-		c.row = append(c.row, variableText(customer, name))
-	}
-	if c.reasons {
-		c.row = append(c.row, strconv.FormatFloat(customer.GetOrder(), 'g', 6, 64), customer.GetReason())
-	}
-	for i, cell := range c.row {
-		c.row[i] = messages.SpreadsheetText(cell)
-	}
-	return c.w.Write(c.row)
-}
-
-func (c *csvCustomers) flush() error {
-	c.w.Flush()
-	return c.w.Error()
-}
-
-type jsonCustomers struct{ w io.Writer }
-
-func newJSONCustomers(w io.Writer, _ *listOptions) customerWriter { return jsonCustomers{w} }
-
-func (j jsonCustomers) write(customer *footfallv1.ListedCustomer) error {
-	line, err := format.JSON(customer) // with a line break at its end
-	if err != nil {
-		return err
-	}
-	_, err = j.w.Write(line)
-	return err
-}
-
-func (jsonCustomers) flush() error { return nil }
 
 // PrintList prints customers as a table, with the variables of the expressions where and order.
 func PrintList(ctx context.Context, app *cli.App, c *client.Client, where, order string, list []*footfallv1.ListedCustomer) error {
