@@ -105,6 +105,13 @@ func TestSelectDuringEvictions(t *testing.T) {
 			counted, err := n.host.Select(t.Context(), shard, &listing.Request{Limit: 1, Count: true, Where: condition(t, "purchases > 0 && spend < 1000000")})
 			require.NoError(t, err)
 			require.Len(t, all, int(counted.Total))
+			var rows int
+			_, err = n.host.Select(t.Context(), shard, &listing.Request{Limit: 1, EachRow: func(listing.Cursor, []string) { rows++ }, Flush: func() error {
+				_, err := n.host.Today(t.Context(), shard) // the shard is not blocked
+				return err
+			}})
+			require.NoError(t, err)
+			require.Len(t, all, rows)
 			resident += int(n.host.ShardStatus(shard).Resident)
 		}
 		slices.Sort(ids)

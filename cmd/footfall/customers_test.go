@@ -72,11 +72,61 @@ c2499     2026-03-02          1    2499.00     2499.00           first_order
 	require.Len(t, list, 2)
 	require.True(t, strings.HasPrefix(list[0], `{"customer_id":"c2500",`), list[0])
 
+	t.Run("columns", func(t *testing.T) { checkColumns(t, addr, run) })
+
 	r = run("--where", "spent > 2498")
 	require.Equal(t, cli.ExitFailed, r.code)
 	require.Contains(t, r.err, "where: line 1, column 1: ")
 	require.Contains(t, run("--out", "list.xls").err, "--out list.xls: the name must end with .csv or .ndjson")
 	require.Contains(t, run("--limit", "-1").err, "--limit must not be negative")
+}
+
+// checkColumns writes files with chosen columns, for customers with hostile and fragile texts.
+func checkColumns(t *testing.T, addr string, run func(...string) result) {
+	var events strings.Builder
+	for i, event := range [][2]string{
+		{"007", `"profile":{"attributes":{"email":"j@shop.example","city":"Zürich","note":"=1+1"}}`},
+		{"007", `"consent":{"purpose":"email","granted":true}`},
+		{"007", `"purchase":{"store_id":"a,b","lines":[{"amount":"12.5"}]}`},
+		{"12345678901234567890", `"profile":{"attributes":{"email":"k@shop.example","city":"aachen"}}`},
+		{"12345678901234567890", `"consent":{"purpose":"email","granted":false}`},
+		{"ann@shop.example", `"consent":{"purpose":"email","granted":true}`},
+		{"guest:tablet", `"identify":{"known_as":"ann@shop.example"}`},
+	} {
+		fmt.Fprintf(&events, `{"event_id":"e%d","customer_id":%q,"time":"2026-03-02T12:00:00Z",%s}`+"\n", i, event[0], event[1])
+	}
+	published := footfall(t, events.String(), "publish", "-", "--wait", "--node", addr)
+	require.Equal(t, cli.ExitOK, published.code, published.out)
+	file := func(name string, args ...string) (text, messages string) {
+		t.Helper()
+		path := filepath.Join(t.TempDir(), name)
+		r := run(append(args, "--out", path)...)
+		require.Equal(t, cli.ExitOK, r.code, r.err)
+		content, err := os.ReadFile(path)
+		require.NoError(t, err)
+		return string(content), r.err
+	}
+
+	text, said := file("a.csv", "--consent", "email", "--columns", `customer_id,email,city,note,orders.store(["a,b", "c"]).spend()`)
+	require.Equal(t, "\ufeff"+`customer_id,email,city,note,"orders.store([""a,b"", ""c""]).spend()"
+007,j@shop.example,Zürich,'=1+1,12.50
+ann@shop.example,ann@shop.example,,,0.00
+`, text)
+	require.Contains(t, said, "such as 007")
+	text, _ = file("a.csv", "--search", "SHOP.example", "--order", "attributes.city asc", "--columns", "customer_id", "--excel")
+	require.Equal(t, "\ufeffcustomer_id\n"+`"=""12345678901234567890"""`+"\n"+`"=""007"""`+"\nann@shop.example\n", text)
+	text, _ = file("a.ndjson", "--search", "tablet ann", "--columns", `also_known_as,purchases,last_purchase,consent("email")`)
+	require.JSONEq(t, `{"also_known_as":"guest:tablet","purchases":0,"last_purchase":null,"consent(\"email\")":true}`, text)
+	text, said = file("a.csv", "--consent", "emial", "--columns", "customer_id,citi")
+	require.Equal(t, "customer_id,citi\n", text)
+	require.Contains(t, said, `no customer has the attribute "citi"; did you mean "city"?`)
+	require.Contains(t, said, `nobody in this list consents to "emial"`)
+
+	require.Regexp(t, `^email +spend\n─+\nj@shop.example +12.50\n1 customer\n$`, run("--search", "zürich", "--columns", "email,spend").out)
+	require.Contains(t, run("--columns", "email,spent").err, "columns[1]: line 1, column 1: there is no spent; did you mean spend?")
+	path := filepath.Join(t.TempDir(), "none.csv")
+	require.Contains(t, run("--audience", "nobody", "--out", path).err, `there is no audience "nobody"`)
+	require.NoFileExists(t, path)
 }
 
 // TestCustomerOrders pages through the orders of many years, of a customer whose ID is an e-mail
@@ -124,6 +174,7 @@ func TestNoFormulas(t *testing.T) {
 	for cell, written := range map[string]string{
 		`=HYPERLINK("http://x.example/?"&A2)`: `'=HYPERLINK("http://x.example/?"&A2)`,
 		"@SUM(A1)":                            "'@SUM(A1)", "+cmd|x": "'+cmd|x", "-a": "'-a", "=1": "'=1",
+		"-2+3": "'-2+3", "+1+1": "'+1+1", " =1": "' =1", "\t=1": "'\t'=1", "\ra": "'\ra", "＝1": "'＝1", "a;=1;b": "a;'=1;b", `a;"=1`: `a;'"=1`,
 		"-3.5": "-3.5", "+49 (170) 12-34": "+49 (170) 12-34", "900": "900", "ann@shop.example": "ann@shop.example", "": "",
 	} {
 		require.Equal(t, written, messages.SpreadsheetText(cell))

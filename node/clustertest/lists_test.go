@@ -3,6 +3,7 @@ package clustertest_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -67,6 +68,13 @@ func TestLists(t *testing.T) {
 				slices.Reverse(spend)
 			}
 			require.True(t, slices.IsSorted(spend), "%q: %v", order, spend)
+			var file strings.Builder
+			_, err := m.Export(t.Context(), &footfallv1.ExportCustomersRequest{List: &footfallv1.ListCustomersRequest{Where: r.GetWhere(), Order: order, Columns: []string{"customer_id"}}}, &file)
+			require.NoError(t, err)
+			if order == "" {
+				slices.Sort(got)
+			}
+			require.Equal(t, "customer_id\n"+strings.Join(got, "\n")+"\n", file.String(), "the file has the pages")
 			slices.Sort(got)
 			require.Equal(t, want, got, order)
 		}
@@ -83,7 +91,35 @@ func TestLists(t *testing.T) {
 	_, err = nodes[0].ListCustomers(t.Context(), &footfallv1.ListCustomersRequest{Where: "spent > 3"})
 	require.Equal(t, codes.InvalidArgument, status.Code(err))
 	require.ErrorContains(t, err, "where: line 1, column 1")
+	t.Run("comparison", func(t *testing.T) { checkComparison(t, nodes) })
 	t.Run("unknown names", func(t *testing.T) { checkUnknownNames(t, nodes) })
+}
+
+// checkComparison compares the customers of one store with the others, on every node.
+func checkComparison(t *testing.T, nodes []*member) {
+	var events []*footfallv1.Event
+	for i := range 20 {
+		events = append(events, &footfallv1.Event{
+			EventId: "1", CustomerId: fmt.Sprint("pier-", i), Time: timestamppb.New(monday),
+			Kind: &footfallv1.Event_Purchase{Purchase: &footfallv1.Purchase{StoreId: "Pier", Lines: []*footfallv1.Line{{Department: "d", Amount: fmt.Sprint(i + 1)}}}},
+		})
+	}
+	_, err := nodes[0].Publish(t.Context(), &footfallv1.EventBatch{Events: events})
+	require.NoError(t, err)
+	_, err = nodes[0].SaveAudience(t.Context(), &footfallv1.SaveAudienceRequest{Name: "pier", Where: `orders.store("Pier").count() > 0`})
+	require.NoError(t, err)
+	for _, m := range nodes {
+		var c *footfallv1.AudienceComparison
+		require.Eventually(t, func() bool {
+			c, err = m.CompareAudience(t.Context(), &footfallv1.CompareAudienceRequest{Name: "pier"})
+			return err == nil && c.GetMembers() == 20 && c.GetOthers() == customers
+		}, time.Minute, 10*time.Millisecond)
+		require.InDelta(t, 10.5, c.GetMeasures()[0].GetMembers(), 1e-9)
+		require.InDelta(t, 16107.0/customers, c.GetMeasures()[0].GetOthers(), 1e-9)
+		require.Len(t, c.GetTraits(), 1, "everybody has bought from the department")
+		trait := c.GetTraits()[0]
+		require.Equal(t, []any{"store", "Pier", 1.0, 0.0}, []any{trait.GetKind(), trait.GetValue(), trait.GetMembers(), trait.GetOthers()})
+	}
 }
 
 // checkUnknownNames checks that every node knows the names that only one customer has, and suggests
