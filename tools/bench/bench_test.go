@@ -29,7 +29,7 @@ func TestQuickRun(t *testing.T) {
 	for _, b := range benchmarks {
 		runs[b.name] = []string{b.name}
 	}
-	runs["shop"] = []string{"shop", "--phases", "again,batches,lists,recommend,freshness,quarter"} // each live load takes a minute
+	runs["shop"] = []string{"shop", "--phases", "again,batches,lists,download,recommend,freshness,quarter"} // each live load takes a minute
 	for name, args := range runs {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "new", "results.json")

@@ -82,6 +82,7 @@ var shopPhases = []shopPhase{
 	{"batches", batchedOrders.measure},
 	{"max", maxOrders.measure},
 	{"lists", measureLists},
+	{"download", measureDownloads},
 	{"recommend", measureRecommendations},
 	{"failover", measureFailover},
 	{"freshness", measureFreshness},

@@ -68,7 +68,7 @@ export let askForToken;
 export function whenRefused(ask) { askForToken = ask }
 
 // request calls the API with the token of the user. An error has the code and field of the API's answer.
-async function request(path, {method = 'GET', body, signal, headers, askIfDenied = true} = {}) {
+export async function request(path, {method = 'GET', body, signal, headers, askIfDenied = true} = {}) {
   for (;;) {
     const token = sessionStorage.getItem('token');
     let response;
