@@ -72,7 +72,9 @@ func (r *Registry) Refresh() (*Registry, error) {
 	}
 	next := &Registry{dir: r.dir}
 	for _, name := range directories(r.dir, entries) {
-		next.models = append(next.models, r.readModel(name))
+		if m, ok := r.readModel(name); ok {
+			next.models = append(next.models, m)
+		}
 	}
 	return next, nil
 }
@@ -121,22 +123,29 @@ func directories(dir string, entries []fs.DirEntry) []string {
 	return names
 }
 
-func (r *Registry) readModel(name string) Model {
-	m := Model{Name: name}
+// DraftPrefix begins the name of the directory in which a publisher writes a version.
+const DraftPrefix = ".draft-"
+
+// readModel lists the versions of a model. ok is false while its first version is being published.
+func (r *Registry) readModel(name string) (m Model, ok bool) {
+	m = Model{Name: name}
 	dir := filepath.Join(r.dir, name)
 	if !namePattern.MatchString(name) {
 		m.Err = fmt.Errorf("%s: %q is not a valid model name: use lower-case letters, digits and _, starting with a letter", dir, name)
-		return m
+		return m, true
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		m.Err = err
-		return m
+		return m, true
 	}
 	for _, v := range directories(dir, entries) {
 		m.Versions = append(m.Versions, r.readVersion(name, v))
 	}
 	if len(m.Versions) == 0 {
+		if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), DraftPrefix) }) {
+			return m, false
+		}
 		m.Err = fmt.Errorf("%s: there is no version: put the model into %s", dir, filepath.Join(dir, "1"))
 	}
 	number := func(v Version) int {
@@ -144,7 +153,7 @@ func (r *Registry) readModel(name string) Model {
 		return n
 	}
 	slices.SortStableFunc(m.Versions, func(a, b Version) int { return cmp.Compare(number(b), number(a)) })
-	return m
+	return m, true
 }
 
 // VersionNumber returns the version number of a directory name.

@@ -89,6 +89,7 @@ func TestRegistryFaults(t *testing.T) {
 	writeModel(t, dir, "faulty", "9")
 	require.NoError(t, os.Remove(filepath.Join(dir, "faulty", "9", "saved_model.pb")))
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "faulty", "9", "saved_model.pb"), 0o755))
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "first", DraftPrefix+"1"), 0o755))
 
 	r, err := OpenRegistry(dir)
 	require.NoError(t, err)
@@ -105,6 +106,7 @@ func TestRegistryFaults(t *testing.T) {
 	}
 	require.NoError(t, models["good"].Versions[0].Err)
 	require.ErrorContains(t, models["empty"].Err, "there is no version")
+	require.NotContains(t, models, "first", "its first version is being published")
 	require.ErrorContains(t, models["Not a name"].Err, "is not a valid model name")
 	want := map[string]string{
 		"faulty 1":  `outputs[0].kind: must be probability, segment, amount or relevance, not "price"`,

@@ -46,6 +46,11 @@ func TestForecast(t *testing.T) {
 	require.Regexp(t, `^\d+\.\d\d$`, best.GetRevenueLow())
 
 	id := list.GetCustomers()[0].GetCustomerId()
+	explained, err := n.GetCustomer(t.Context(), &footfallv1.GetCustomerRequest{CustomerId: id, Explain: "return_probability"})
+	require.NoError(t, err)
+	require.Equal(t, explained.GetReturnForecast().GetReturnProbability(), explained.GetExplanation().GetValue())
+	require.NotEmpty(t, explained.GetExplanation().GetReasons(), "the fitted chance is explained without a model")
+
 	n.stop(t)
 	n = startNode(t, c)
 	require.Equal(t, best.String(), ask(id).String(), "a new process has the parameters at once")

@@ -157,6 +157,8 @@ func checkLeavers(t *testing.T, n *testNode, days map[string][]int32, cutOff int
 	assert.LessOrEqual(t, calibrationError(all), .03)
 	assert.LessOrEqual(t, calibrationError(members), .07)
 
+	assert.Empty(t, listChances(t, n, "expected_orders < return_probability - 0.03"), "the two forecasts agree")
+
 	// The audience's list begins with the most money at stake, and a profile has the same numbers.
 	list, err := footfallv1.NewAudienceServiceClient(n.conn).ListAudienceCustomers(t.Context(), &footfallv1.ListAudienceCustomersRequest{Name: "about_to_leave"})
 	require.NoError(t, err)

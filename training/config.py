@@ -111,12 +111,15 @@ class Splits(_Section):
             more than 28 days, at least the weeks of one period.
         min_customers: minimum number of training customers.
         min_outcomes: minimum number of positive and of negative rows, in the training and the test set.
+        churn_periods: minimum history for a churn label of more than 28 days, in periods of the label. With less, the
+            model is worse calibrated than the nodes' own fit, which it would replace as `return_probability`.
     """
 
     through: datetime.date | None = None
     test_weeks: int = Field(4, ge=1)
     min_customers: int = Field(100, ge=2)
     min_outcomes: int = Field(50, ge=1)
+    churn_periods: float = Field(2.8, gt=0)
 
 
 class Gate(_Section):

@@ -11,6 +11,7 @@ splits:
   test_weeks: 4         # the newest weeks with known outcomes, on which old and new models are compared
   min_customers: 100
   min_outcomes: 50      # rows with, and without, the event
+  churn_periods: 2.8    # history for churn over more than 28 days; with less, the nodes' own fit is better calibrated
 
 gate:
   draws: 200            # bootstrap samples of the customers; the improvement's 95% interval must be above 0

@@ -69,6 +69,8 @@ def split(table: Table, model: Model, options: Splits) -> Split:
     learn = known & (table.day > WARM_UP)
     if days > MAX_GAP:
         needed = days + max(math.ceil(MIN_SPAN * days), WARM_UP + 7 * MIN_WEEKS)
+        if label.startswith("churn_"):
+            needed = max(needed, math.ceil(options.churn_periods * days))
         enough = end >= needed
         test = learn & (number >= 1 - TESTED) & (table.day > last - max(days, 7 * options.test_weeks))
         learn &= number < 1 - TESTED

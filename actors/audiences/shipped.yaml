@@ -51,9 +51,9 @@ audiences:
 
   - name: likely_to_buy
     title: Likely to buy
-    description: Frequent customers who will almost certainly buy within {{horizon}}. They need no discount.
-    where: shopping_days >= 4 && usual_gap <= cycle_days && return_probability > 0.98
-    stay: shopping_days >= 4 && return_probability > 0.95
+    description: The frequent customers who are most likely to buy within {{horizon}}. They need no discount.
+    where: shopping_days >= 4 && usual_gap <= cycle_days && return_probability > shop_likely_threshold
+    stay: shopping_days >= 4 && return_probability > shop_likely_threshold - 0.03
 
   - name: cart_abandoned
     title: Cart filled, no order

@@ -25,6 +25,10 @@ type Purchases struct {
 
 	orders []behavior.Order // the orders that count, by day
 	index  map[string]int32 // of Products, by ID
+	// refunded has the fully refunded orders, and returned the IDs of the products of all fully
+	// refunded orders and lines.
+	refunded []behavior.Order
+	returned map[string]bool
 	// The remaining fields are buffers.
 	lines     []behavior.OrderLine
 	purchases []purchase
@@ -67,7 +71,15 @@ func (p *Purchases) Load(h behavior.History, today int32) {
 		for i := range p.lines {
 			if l := &p.lines[i]; productstats.IsPurchase(l) {
 				p.add(l.ProductID, visit)
+			} else if !l.Counts() {
+				p.returned[l.ProductID] = true
 			}
+		}
+	}
+	for i := range p.refunded {
+		p.lines = p.refunded[i].Lines(p.lines)
+		for j := range p.lines {
+			p.returned[p.lines[j].ProductID] = true
 		}
 	}
 	p.listVisits()
@@ -88,9 +100,10 @@ func (p *Purchases) loadSampled(purchases []productstats.Purchase, today int32) 
 
 func (p *Purchases) clearProducts() {
 	if p.index == nil {
-		p.index = map[string]int32{}
+		p.index, p.returned = map[string]int32{}, map[string]bool{}
 	}
 	clear(p.index)
+	clear(p.returned)
 	p.Products, p.purchases, p.tallies = p.Products[:0], p.purchases[:0], p.tallies[:0]
 }
 
@@ -108,13 +121,19 @@ func (p *Purchases) listVisits() {
 	}
 }
 
-// loadOrders sets Today, Days and orders.
+// loadOrders sets Today, Days, orders and refunded.
 func (p *Purchases) loadOrders(h behavior.History, today int32) {
-	p.Today, p.Days, p.orders = today, p.Days[:0], p.orders[:0]
+	p.Today, p.Days, p.orders, p.refunded = today, p.Days[:0], p.orders[:0], p.refunded[:0]
 	if !h.Record.Exists() || h.Record.Shared() {
 		return
 	}
-	p.orders = slices.DeleteFunc(h.Orders(p.orders), func(o behavior.Order) bool { return o.Day > today || !o.Counts() })
+	p.orders = h.Orders(p.orders)
+	for i := range p.orders {
+		if o := &p.orders[i]; o.Day <= today && !o.Counts() {
+			p.refunded = append(p.refunded, *o)
+		}
+	}
+	p.orders = slices.DeleteFunc(p.orders, func(o behavior.Order) bool { return o.Day > today || !o.Counts() })
 	slices.SortFunc(p.orders, func(a, b behavior.Order) int { return cmp.Compare(a.Day, b.Day) })
 	for i := range p.orders {
 		p.Days = append(p.Days, p.orders[i].Day)

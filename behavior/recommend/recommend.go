@@ -87,14 +87,15 @@ func (p *Purchases) BuyAgain(f productstats.Formula, s *productstats.Stats, c *c
 }
 
 // New returns up to limit products that the customer has never bought: related ones, best first,
-// and then popular ones. It leaves out the products that the catalogue excludes.
+// and then popular ones. It leaves out the products that the customer has returned, and the ones that
+// the catalogue excludes.
 func (p *Purchases) New(s *productstats.Stats, c *catalogue.Catalogue, limit int) []Candidate {
 	bought := make([]string, len(p.Products))
 	for i := range p.Products {
 		bought[i] = p.Products[i].ID
 	}
 	list := make([]Candidate, 0, limit)
-	for _, n := range s.New(bought, limit, func(id string) bool { return !isExcluded(c, id) }) {
+	for _, n := range s.New(bought, limit, func(id string) bool { return !p.returned[id] && !isExcluded(c, id) }) {
 		next := Candidate{ID: n.ProductID}
 		if n.Because != "" {
 			next.Score, next.Because, next.Trending = n.Score, n.Because, n.Trending
@@ -110,7 +111,7 @@ func (p *Purchases) Fill(list []Candidate, s *productstats.Stats, c *catalogue.C
 		if len(list) >= limit {
 			break
 		}
-		if p.Find(product.ID) == nil && !isExcluded(c, product.ID) {
+		if p.Find(product.ID) == nil && !p.returned[product.ID] && !isExcluded(c, product.ID) {
 			list = append(list, Candidate{ID: product.ID})
 		}
 	}

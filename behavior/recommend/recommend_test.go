@@ -139,6 +139,10 @@ func TestLoadReadsOnlyWhatCounts(t *testing.T) {
 	require.Equal(t, []recommend.Product{{ID: "kept", Visits: []int32{0, 1}}}, p.Products)
 	require.Equal(t, "bought on 2 days, last 5 days ago", p.Reason(&p.BuyAgain(productstats.DefaultFormula, nil, nil, 10)[0], nil))
 
+	stats := fit(newCustomer(t).buy(1, "kept", "returned", "refunded", "voided"))
+	require.Equal(t, []string{"voided"}, idsOf(p.New(stats, nil, 10)), "a returned product is not new")
+	require.Equal(t, []string{"voided"}, idsOf(p.Fill(nil, stats, nil, 10)))
+
 	f := recommend.FindFavourites(c.history, today, nil, nil, 10)
 	require.Equal(t, []recommend.Favourite{{
 		Target: recommend.Target{Kind: recommend.KindProduct, ID: "kept"}, Days: 2, LastDay: today - 5, Spend: 80_000,

@@ -21,6 +21,8 @@ type Returns struct {
 	Weights weights `json:"weights"`
 	// Threshold is the chance below which a late regular customer is about to leave.
 	Threshold float64 `json:"threshold"`
+	// Likely is the chance above which a regular customer is likely to buy.
+	Likely float64 `json:"likely"`
 	// Assumed is set if fewer than [MinRepeatBuyers] have come back. The weights are then close to
 	// a typical shop's.
 	Assumed bool `json:"assumed"`
@@ -31,7 +33,7 @@ type Returns struct {
 func (m *Returns) Probability(v *behavior.View, day int32) float64 {
 	p := newPast(m.Long)
 	v.Gaps(p.add)
-	return m.probabilityAfter(&p, day-v.Lifetime().LastShoppingDay)
+	return m.probabilityAfter(&p, day-v.Lifetime().LastShoppingDay, m.Long)
 }
 
 // ProbabilityOf is [Returns.Probability] for some shopping days, oldest first.
@@ -40,15 +42,29 @@ func (m *Returns) ProbabilityOf(days []int32, day int32) float64 {
 	for i := 1; i < len(days); i++ {
 		p.add(days[i] - days[i-1])
 	}
-	return m.probabilityAfter(&p, day-days[len(days)-1])
+	return m.probabilityAfter(&p, day-days[len(days)-1], m.Long)
 }
 
-func (m *Returns) probabilityAfter(p *past, daysAway int32) float64 {
+// ProbabilityOfNew returns the chance of a customer whose first shopping day has just ended.
+func (m *Returns) ProbabilityOfNew() float64 { return m.ProbabilityOf([]int32{0}, 0) }
+
+// probabilityInYear returns the chance that a buyer orders within a [Year]. A buyer has only totals,
+// so it assumes that the shopping days were evenly spaced.
+func (m *Returns) probabilityInYear(b Buyer) float64 {
+	p := newPast(m.Long)
+	for i := range b.Repeats {
+		p.add((b.Last + i) / b.Repeats)
+	}
+	return m.probabilityAfter(&p, b.Age-b.Last, Year)
+}
+
+// probabilityAfter returns the chance of an order within some days.
+func (m *Returns) probabilityAfter(p *past, daysAway int32, days int) float64 {
 	g, away := m.Weights.gapAfter(p.covariates()), float64(max(0, daysAway))/p.horizon
 	if float64(daysAway) <= p.resolution() { // the fit cannot tell such a gap from the shortest ones
 		away = min(away, g.scale)
 	}
-	return g.endsWithin(away)
+	return g.endsWithin(away, float64(days)/p.horizon)
 }
 
 // past sums up a customer's shopping days, as of the last one.
@@ -183,9 +199,9 @@ func (g gap) longer(t float64) (chance float64, derivatives gapFields) {
 // tiny keeps chances that are too small for a number from becoming 0.
 const tiny = 1e-300
 
-// endsWithin returns the chance that a gap ends within one horizon after it has taken some time.
-func (g gap) endsWithin(away float64) float64 {
+// endsWithin returns the chance that a gap ends within a period after it has taken some time.
+func (g gap) endsWithin(away, period float64) float64 {
 	now, _ := g.longer(away)
-	then, _ := g.longer(away + 1)
+	then, _ := g.longer(away + period)
 	return max(0, now-then) / (now + tiny)
 }

@@ -30,7 +30,7 @@ func FitReturns(customers [][]int32, today int32, h cycle.Horizons) *Returns {
 	}
 	m.Assumed = repeatBuyers < MinRepeatBuyers
 	m.Weights = fitWeights(observeGaps(customers, LastBusyDay(customers, today), h.Long))
-	m.Threshold = m.chooseThreshold(customers)
+	m.Threshold, m.Likely = m.chooseThresholds(customers)
 	return m
 }
 
@@ -214,28 +214,36 @@ const (
 	// for a shop with fewer than minRegulars regular customers.
 	maxThreshold, defaultThreshold = .8, .5
 	minRegulars                    = 50
+	// likelyShare of the regular customers are likely to buy, with a chance of at least minLikely.
+	// So are all above maxLikely.
+	likelyShare, minLikely, maxLikely = .1, .6, .98
 )
 
-// chooseThreshold returns the chance below which the late regular customers are a quarter of all
-// regular ones. A fixed threshold would flag hardly any customer of a grocer, or most of a music shop.
-func (m *Returns) chooseThreshold(customers [][]int32) float64 {
-	var late []float64
-	regulars := 0
+// chooseThresholds returns the chance below which the late regular customers are a quarter of all
+// regular ones, and the chance that a tenth of them exceed. Fixed thresholds would flag hardly any
+// customer of a grocer, or most of a music shop.
+func (m *Returns) chooseThresholds(customers [][]int32) (leaving, likely float64) {
+	var regulars, late []float64
 	for _, days := range customers {
 		away := int(m.Day - days[len(days)-1])
 		if len(days) < regularDays || away >= 2*m.Long {
 			continue
 		}
-		if regulars++; away >= m.Cycle {
-			late = append(late, m.ProbabilityOf(days, m.Day))
+		chance := m.ProbabilityOf(days, m.Day)
+		if regulars = append(regulars, chance); away >= m.Cycle {
+			late = append(late, chance)
 		}
 	}
-	if regulars < minRegulars {
-		return defaultThreshold
+	if len(regulars) < minRegulars {
+		return defaultThreshold, maxLikely
 	}
-	slices.Sort(late)
-	if n := int(leavingShare * float64(regulars)); n < len(late) {
-		return min(math.Round(late[n]*1000)/1000, maxThreshold)
+	quantile := func(chances []float64, share float64) float64 {
+		slices.Sort(chances)
+		if n := int(share * float64(len(regulars))); n < len(chances) {
+			return math.Round(chances[n]*1000) / 1000
+		}
+		return 1
 	}
-	return maxThreshold
+	leaving = min(quantile(late, leavingShare), maxThreshold)
+	return leaving, min(max(quantile(regulars, 1-likelyShare), minLikely, leaving), maxLikely)
 }

@@ -80,3 +80,19 @@ func TestFitReturnsWithoutRepeatBuyers(t *testing.T) {
 	require.Less(t, m.ProbabilityOf([]int32{299}, 299), .1, "nobody comes back to this shop")
 	require.InDelta(t, .5, value.FitReturns(nil, 0, cycle.Default).ProbabilityOf([]int32{0}, 0), .2)
 }
+
+// BG/NBD gives up on a frequent buyer after a long gap.
+func TestExpectedOrdersAreAtLeastTheChanceOfComingBack(t *testing.T) {
+	shop := &value.Shop{Value: &value.Model{R: 1, Alpha: 2, A: 1, B: 9, P: 2, Q: 3, V: 20, Tail: .1}, Returns: value.FitReturns(nil, 0, cycle.Default)}
+	var days []int32
+	for i := range int32(50) {
+		days = append(days, 3*i)
+	}
+	b, chance := value.Buyer{Repeats: 49, Last: 147, Age: 240, Spend: 49e5}, shop.Returns.ProbabilityOf(days, 240)
+	require.Less(t, shop.Value.Orders(b, value.Year), chance/10)
+	f := shop.Forecast(b)
+	require.Greater(t, f.Orders, chance)
+	require.Equal(t, shop.ExpectedOrders(b), f.Orders)
+	require.Positive(t, f.HighOrders)
+	require.Positive(t, f.HighRevenue)
+}

@@ -30,3 +30,19 @@ func (s *Shop) OrDefault() *Shop {
 	}
 	return s
 }
+
+// ExpectedOrders returns the expected number of shopping days in the next [Year]. Value must be set.
+//
+// BG/NBD expects nothing of a customer who has lapsed, but Returns knows that some come back. So the
+// result is at least the chance of that.
+func (s *Shop) ExpectedOrders(b Buyer) float64 {
+	orders := s.Value.Orders(b, Year)
+	if orders >= 1 || s.Returns == nil {
+		return orders
+	}
+	return max(orders, s.Returns.probabilityInYear(b))
+}
+
+// Forecast returns what to expect of a customer in the next [Year], with [Shop.ExpectedOrders]. Value
+// must be set.
+func (s *Shop) Forecast(b Buyer) Forecast { return s.Value.forecast(b, Year, s.ExpectedOrders(b)) }

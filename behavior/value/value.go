@@ -128,7 +128,10 @@ func (m *Model) Spend(b Buyer) float64 {
 func money(b Buyer) float64 { return float64(b.Spend) / moneyUnit }
 
 // Forecast returns what to expect of a customer in the next days.
-func (m *Model) Forecast(b Buyer, days int) Forecast {
+func (m *Model) Forecast(b Buyer, days int) Forecast { return m.forecast(b, days, 0) }
+
+// forecast raises the chance of a first order if the expected orders are below minOrders.
+func (m *Model) forecast(b Buyer, days int, minOrders float64) Forecast {
 	var f Forecast
 	atLeast := []float64{1}
 	m.eachOrder(b, days, func(_ int, chance float64) bool {
@@ -136,7 +139,10 @@ func (m *Model) Forecast(b Buyer, days int) Forecast {
 		f.Orders += chance
 		return true
 	})
-	atLeast = append(atLeast, 0)
+	if atLeast = append(atLeast, 0); f.Orders < minOrders {
+		atLeast[1] += minOrders - f.Orders
+		atLeast, f.Orders = append(atLeast, 0), minOrders
+	}
 	for n, chance := range atLeast[1:] {
 		if chance > 1-m.Tail {
 			f.LowOrders = n + 1

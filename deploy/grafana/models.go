@@ -96,16 +96,18 @@ func goodnessRow() row {
 			q(of("log_loss", "four weeks"), "{{row}}"), q(of("avoidable_loss", "four weeks"), "{{row}} avoidable")).digits(3).runbook("FootfallModelWorse"),
 		series("Score and outcome", "Mean difference between scores and outcomes of four weeks, over ten parts of the range. Normal: below 0.03.", unitShare,
 			q(of("calibration_error", "four weeks"), "{{row}}")).runbook("FootfallModelWorse"),
+		series("Order of recommendations", "NDCG@10 of the product ranker over four weeks, and of the formula that orders products without it. Normal: the ranker is at least as good.", "none",
+			q(of("ndcg", "four weeks"), "{{row}}"), q(of("formula_ndcg", "four weeks"), "{{row}}, the formula")).digits(3).runbook("FootfallModelWorse"),
 		series("Training waits", "How long the oldest request to train models has had no result. Normal: below an hour.", unitSeconds,
 			q(`max(footfall_training_waiting_seconds)`, "waiting")).runbook("FootfallTrainingWaiting"),
-		rows("Evaluation", "Measures from each version's model.yaml, on data that it was not trained on. Higher is better, except for log-loss and ECE.", "none",
-			q(`label_join(max by (model, version, measure) (footfall_model_quality{model=~"$model",version=~"$version",measure=~"auc|average_precision|log_loss|ece|base_rate"}), "name", " ", "model", "version")`, "value")).
-			wide(16).tall(8).digits(3).
-			transform("groupingToMatrix", map[string]any{"columnField": "measure", "rowField": "name", "valueField": "Value"}).
-			column(`name\measure`, "Model", ""),
 		series("Scores above one half", "Share of the customers with a score above 0.5, by model. Normal: it changes slowly. A jump during a roll-out comes from the new version.", unitShare,
 			q(`sum by (model) (footfall_score_customers{instance=~"$node",model=~"$model",bin=~"0.6|0.7|0.8|0.9|1.0"})
   / sum by (model) (footfall_score_customers{instance=~"$node",model=~"$model"})`, "{{model}}")).upTo(1),
+		rows("Evaluation", "Measures from each version's model.yaml, on data that it was not trained on. Higher is better, except for log-loss and ECE.", "none",
+			q(`label_join(max by (model, version, measure) (footfall_model_quality{model=~"$model",version=~"$version",measure=~"auc|average_precision|log_loss|ece|base_rate"}), "name", " ", "model", "version")`, "value")).
+			wide(24).tall(8).digits(3).
+			transform("groupingToMatrix", map[string]any{"columnField": "measure", "rowField": "name", "valueField": "Value"}).
+			column(`name\measure`, "Model", ""),
 	)
 }
 

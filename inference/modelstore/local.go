@@ -49,7 +49,7 @@ func (l *local) publish(_ context.Context, name, dir string) (string, error) {
 	if err := os.MkdirAll(modelDir, 0o755); err != nil {
 		return "", err
 	}
-	part, err := os.MkdirTemp(modelDir, ".draft-")
+	part, err := os.MkdirTemp(modelDir, inference.DraftPrefix)
 	if err != nil {
 		return "", err
 	}

@@ -143,12 +143,12 @@ func (s *Customers) waitFor(ctx context.Context, customerID, eventID string) err
 // forecast returns a customer's expected orders and revenue in the next year, or nil if there is no
 // forecast.
 func (s *Customers) forecast(a *actors.Answer, at int64) *footfallv1.Forecast {
-	l, m := a.Record.Lifetime(), s.host.Shop().Value
+	l, shop := a.Record.Lifetime(), s.host.Shop()
 	b, ok := value.BuyerOf(&l, a.Calendar.Day(at))
-	if !ok || m == nil {
+	if !ok || shop.Value == nil {
 		return nil
 	}
-	f := m.Forecast(b, value.Year)
+	f := shop.Forecast(b)
 	return &footfallv1.Forecast{
 		HorizonDays: value.Year, Orders: f.Orders, OrdersLow: uint32(f.LowOrders), OrdersHigh: uint32(f.HighOrders),
 		Revenue: formatCents(f.Revenue), RevenueLow: formatCents(f.LowRevenue), RevenueHigh: formatCents(f.HighRevenue),

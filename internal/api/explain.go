@@ -12,14 +12,21 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/actors"
+	"footfall/actors/audiences/expression"
 	"footfall/inference"
 	"footfall/internal/api/wording"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
 
+// returnProbability names the chance of coming back in place of a model.
+const returnProbability = "return_probability"
+
 // checkExplainable returns an error unless this node serves the model.
 func (s *Customers) checkExplainable(model string) error {
+	if model == returnProbability {
+		return nil
+	}
 	if s.models == nil {
 		return status.Error(codes.FailedPrecondition, "explain: this node runs no models: call a node with the role inference")
 	}
@@ -47,6 +54,9 @@ func (s *Customers) checkExplainable(model string) error {
 // explain adds to c why a model gives the customer its score. Unless at is another time, it uses the
 // version and the time of the stored score, so that both have the same value.
 func (s *Customers) explain(ctx context.Context, c *footfallv1.Customer, model string, a *actors.Answer, at int64) error {
+	if model == returnProbability {
+		return s.explainReturn(ctx, c, a, at)
+	}
 	version := ""
 	for _, score := range a.Scores {
 		if score.Model == model && at == a.AsOf {
@@ -83,5 +93,24 @@ func (s *Customers) explain(ctx context.Context, c *footfallv1.Customer, model s
 	for _, p := range e.Contributions {
 		c.Explanation.Contributions[p.Feature] = p.Value
 	}
+	return nil
+}
+
+// explainReturn adds to c the explanation of its chance of coming back, by the model that has given it.
+func (s *Customers) explainReturn(ctx context.Context, c *footfallv1.Customer, a *actors.Answer, at int64) error {
+	f := c.GetReturnForecast()
+	if f == nil {
+		return &messages.FieldError{Field: "explain", Reason: "the customer has no " + returnProbability + ": it needs an order, and is missing for a shared ID"}
+	}
+	if f.GetSource() == expression.SourceModel {
+		if err := s.checkExplainable(expression.ChurnModel); err != nil {
+			return err
+		}
+		return s.explain(ctx, c, expression.ChurnModel, a, at)
+	}
+	fitted, v := s.host.Shop().Returns, a.Record.View()
+	e := &footfallv1.Explanation{Model: returnProbability, Value: f.GetReturnProbability(), BaselineValue: fitted.ProbabilityOfNew()}
+	e.Summary, e.Reasons = wording.ExplainFitted(c, e.GetBaselineValue(), fitted.Probability(&v, v.Lifetime().LastShoppingDay))
+	c.Explanation = e
 	return nil
 }

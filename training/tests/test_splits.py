@@ -68,7 +68,8 @@ def test_a_short_history_is_refused_until_it_suffices(name: str, needed: int) ->
 
 @pytest.mark.parametrize(("days", "long"), [(546, 182), (328, 182), (1095, 364)])
 def test_long_periods_are_tested_on_other_customers(days: int, long: int) -> None:
-    parts = split(history(days, long=long), MODELS["churn_risk"], Splits())
+    options = Splits(churn_periods=1)
+    parts = split(history(days, long=long), MODELS["churn_risk"], options)
     newest = (days - long) // 7 * 7
     assert (parts.train.day.min(), parts.train.day.max(), parts.test.day.max()) == (35, newest, newest)
     assert parts.test.day.min() == max(35, newest - long + 7)
@@ -76,18 +77,24 @@ def test_long_periods_are_tested_on_other_customers(days: int, long: int) -> Non
     assert len(tested) / 300 == pytest.approx(0.2, abs=0.05)
     assert not tested & (set(parts.train.customer) | set(parts.validate.customer))
     # An earlier version has not learned from them either.
-    assert not tested & set(split(history(2 * long, long=long), MODELS["churn_risk"], Splits()).train.customer)
+    assert not tested & set(split(history(2 * long, long=long), MODELS["churn_risk"], options).train.customer)
 
 
 @pytest.mark.parametrize("days", [100, 327])
 def test_long_periods_need_a_long_history(days: int) -> None:
     with pytest.raises(TableError) as error:
-        split(history(days, long=182), MODELS["churn_risk"], Splits())
+        split(history(days, long=182), MODELS["churn_risk"], Splits(churn_periods=1))
     assert str(error.value) == (
         f"{days} days are too few for churn_182d, which is known after 182 days: training needs 328 days of history; "
         "import older orders or wait until 2026-11-28, "
         "or set shorter horizons (forecasts.cycle_days, forecasts.horizon_days)"
     )
+
+
+def test_churn_needs_a_longer_history_to_be_calibrated() -> None:
+    with pytest.raises(TableError, match="training needs 510 days of history"):
+        split(history(509, long=182), MODELS["churn_risk"], Splits())
+    assert len(split(history(510, long=182), MODELS["churn_risk"], Splits()).train)
 
 
 def test_a_history_can_end_earlier() -> None:

@@ -105,8 +105,16 @@ type compiler struct {
 	comparisons []*node
 }
 
+// hasMacro is CEL's macro for has(attributes.NAME). It leaves has(NAME) a call, which CEL refuses.
+var hasMacro = parser.NewGlobalMacro(operators.Has, 1, func(h parser.ExprHelper, target ast.Expr, args []ast.Expr) (ast.Expr, *common.Error) {
+	if args[0].Kind() != ast.SelectKind {
+		return nil, nil
+	}
+	return parser.MakeHas(h, target, args)
+})
+
 var celParser = sync.OnceValues(func() (*parser.Parser, error) {
-	return parser.NewParser(parser.Macros(parser.HasMacro), parser.PopulateMacroCalls(true), parser.ExpressionSizeCodePointLimit(maxLength),
+	return parser.NewParser(parser.Macros(hasMacro), parser.PopulateMacroCalls(true), parser.ExpressionSizeCodePointLimit(maxLength),
 		parser.MaxRecursionDepth(100), parser.ErrorReportingLimit(1))
 })
 
@@ -347,6 +355,20 @@ func (c *compiler) attribute(e ast.Expr, key string, test bool) *node {
 	return n
 }
 
+// has compiles the test whether a name has a value, such as has(churn_risk).
+func (c *compiler) has(e ast.Expr, args []*node) (*node, error) {
+	n := c.node(e, truth)
+	if len(args) != 1 || args[0].expr.Kind() != ast.IdentKind {
+		return nil, c.errorAt(n, "has needs a name, such as has(churn_risk) or has(attributes.city)")
+	}
+	if name := args[0]; name.typ == text {
+		n.is = func(f *Facts) answer { _, ok := name.text(f); return answerOf(ok) }
+	} else {
+		n.is = func(f *Facts) answer { return answerOf(!math.IsNaN(name.number(f))) }
+	}
+	return n, nil
+}
+
 // call compiles an operator or a function.
 func (c *compiler) call(e ast.Expr) (*node, error) {
 	call := e.AsCall()
@@ -394,6 +416,10 @@ func (c *compiler) call(e ast.Expr) (*node, error) {
 	case "days", "hours", "minutes":
 		if !call.IsMemberFunction() {
 			return c.duration(e, name, all)
+		}
+	case operators.Has:
+		if !call.IsMemberFunction() {
+			return c.has(e, all)
 		}
 	case "received", "treated", "held_out":
 		if !call.IsMemberFunction() {

@@ -132,6 +132,7 @@ func TestConditions(t *testing.T) {
 		`attributes.city == "Bonn" && double(attributes.age) > 40`:                      true,
 		`attributes.street != "x"`:                                                      false,
 		`attributes.street == "" && !(attributes.city == "")`:                           true,
+		`has(spend) && has(customer_id) && !has(shop_return_threshold)`:                 true,
 		`has(attributes.city) && !has(attributes.street)`:                               true,
 		`first_shopping_day == "2026-03-01" && last_shopping_day.startsWith("2026-05")`: true,
 		`"new_department" in audiences && !("first_order" in audiences)`:                true,

@@ -112,7 +112,7 @@ func (f *Facts) Load(needs Needs, s *Source) {
 		n[expectedOrders], n[expectedSpend] = math.NaN(), math.NaN()
 		l := v.Lifetime()
 		if b, ok := value.BuyerOf(&l, s.Calendar.Day(s.At)); ok && f.shop.Value != nil && !s.Record.Shared() {
-			n[expectedOrders] = f.shop.Value.Orders(b, value.Year)
+			n[expectedOrders] = f.shop.ExpectedOrders(b)
 			n[expectedSpend] = n[expectedOrders] * f.shop.Value.Spend(b)
 		}
 	}

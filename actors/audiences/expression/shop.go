@@ -24,6 +24,7 @@ var shopVariables = [...]shopVariable{
 	{"shop_order_value", "the shop's typical order: half of the buyers reach it on average", func(s *value.Shop) float64 { return cmp.Or(s.OrderValue, math.NaN()) }, false},
 	{"shop_top_spend", "the `spend` that a fifth of the shop's buyers reach", func(s *value.Shop) float64 { return cmp.Or(s.TopSpend, math.NaN()) }, false},
 	{"shop_return_threshold", "the `return_probability` below which a quarter of the shop's regular customers are late; at most 0.8", returnThreshold, true},
+	{"shop_likely_threshold", "the `return_probability` that a tenth of the shop's regular customers exceed; 0.6 to 0.98", likelyThreshold, true},
 }
 
 func returnThreshold(s *value.Shop) float64 {
@@ -31,6 +32,13 @@ func returnThreshold(s *value.Shop) float64 {
 		return math.NaN()
 	}
 	return s.Returns.Threshold
+}
+
+func likelyThreshold(s *value.Shop) float64 {
+	if s.Returns == nil {
+		return math.NaN()
+	}
+	return s.Returns.Likely
 }
 
 // shopVariable compiles one of shopVariables. Its value is not stored with memberships, since it

@@ -105,7 +105,7 @@ func (w *writer) rhythm() string {
 	if r.GetUsualGap() == 0 {
 		return "the customer has no shopping rhythm yet, which takes two shopping days"
 	}
-	usual := "the customer usually buys every " + strings.TrimPrefix(plural(r.GetUsualGap(), "day"), "1 ")
+	usual := "the customer usually buys " + every(r.GetUsualGap())
 	switch overdue := math.Round(10*r.GetOverdue()) / 10; {
 	case overdue < 1:
 		return usual + " and is not due yet"

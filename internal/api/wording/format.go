@@ -3,6 +3,7 @@ package wording
 import (
 	"fmt"
 	"math"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -16,8 +17,8 @@ func (w *writer) money(v float64) string {
 // logMoney formats a feature that is ln(1 + money).
 func (w *writer) logMoney(v float64) string { return w.money(math.Expm1(v)) }
 
-// percent formats a probability. It never rounds to a certainty.
-func percent(v float64) string {
+// Chance formats a probability. It never rounds to a certainty.
+func Chance(v float64) string {
 	switch {
 	case v < .005:
 		return "under 1%"
@@ -40,6 +41,12 @@ func plural(v float64, noun string) string {
 	}
 	return count(v) + " " + noun
 }
+
+// points formats the size of a change of a probability.
+func points(change float64) string { return plural(100*math.Abs(change), "point") }
+
+// every formats a gap in days, such as "every day" or "every 3 days".
+func every(days float64) string { return "every " + strings.TrimPrefix(plural(days, "day"), "1 ") }
 
 // span formats a time in completed days, as the console does.
 func span(days float64) string {

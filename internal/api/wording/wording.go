@@ -19,11 +19,17 @@ import (
 // probability, or that share of the typical amount.
 const minEffect = .005
 
+const comingBack = "the chance of coming back"
+
 // Explain returns a sentence about a score, and one for each topic that changes it noticeably, the
 // largest change first. currency is an ISO 4217 code.
 func Explain(e *inference.Explanation, customer *footfallv1.Customer, currency string) (summary string, reasons []*footfallv1.ExplanationReason) {
 	w := writer{model: e.Contract, customer: customer, currency: currency}
 	w.label, _ = label.Parse(w.model.Outputs[0].Name)
+	horizon, note := customer.GetReturnForecast().GetHorizonDays(), ""
+	if w.label.Kind == label.Churn && horizon != 0 && horizon != uint32(w.label.Days) { // it would be a second chance of coming back
+		w.label, note = label.Label{}, " The chance of coming back does not use it, because the shop's horizon is "+plural(float64(horizon), "day")+"."
+	}
 	for _, c := range e.Contributions {
 		topic := c.Feature
 		if w.model.Expressions.Find(topic) == nil {
@@ -40,13 +46,36 @@ func Explain(e *inference.Explanation, customer *footfallv1.Customer, currency s
 		threshold *= max(1, e.Baseline)
 	}
 	reasons = slices.DeleteFunc(reasons, func(r *footfallv1.ExplanationReason) bool { return math.Abs(r.GetContribution()) < threshold })
-	slices.SortStableFunc(reasons, func(a, b *footfallv1.ExplanationReason) int {
-		return cmp.Compare(math.Abs(b.GetContribution()), math.Abs(a.GetContribution()))
-	})
+	slices.SortStableFunc(reasons, largestFirst)
 	for _, r := range reasons {
 		r.Sentence = capitalize(w.fact(r.GetTopic())) + "; this " + w.effect(r.GetContribution()) + "."
 	}
-	return w.summary(e.Value, e.Baseline), reasons
+	return w.summary(e.Value, e.Baseline) + note, reasons
+}
+
+// ExplainFitted is [Explain] for a chance of coming back that the shop's fitted model has given.
+// ofNew is the chance of a new customer, and afterOrder this customer's, both right after an order.
+func ExplainFitted(customer *footfallv1.Customer, ofNew, afterOrder float64) (summary string, reasons []*footfallv1.ExplanationReason) {
+	f, r := customer.GetReturnForecast(), customer.GetRhythm()
+	orders := "the customer has had " + plural(float64(customer.GetLifetime().GetShoppingDays()), "shopping day")
+	if r.GetUsualGap() > 0 {
+		orders += " and usually buys " + every(r.GetUsualGap())
+	}
+	add := func(topic, fact string, change float64) {
+		if math.Abs(change) >= minEffect {
+			sentence := capitalize(fact) + "; this " + effect(comingBack, points(change), change) + "."
+			reasons = append(reasons, &footfallv1.ExplanationReason{Topic: topic, Contribution: change, Sentence: sentence})
+		}
+	}
+	add("visits", orders, afterOrder-ofNew)
+	add("recency", "the last order was "+span(r.GetRecencyDays())+" ago", f.GetReturnProbability()-afterOrder)
+	slices.SortStableFunc(reasons, largestFirst)
+	return fmt.Sprintf("%s within %s is %s, against %s for a new customer right after the first order.",
+		capitalize(comingBack), plural(float64(f.GetHorizonDays()), "day"), Chance(f.GetReturnProbability()), Chance(ofNew)), reasons
+}
+
+func largestFirst(a, b *footfallv1.ExplanationReason) int {
+	return cmp.Compare(math.Abs(b.GetContribution()), math.Abs(a.GetContribution()))
 }
 
 // topicOf returns the topic of a contribution, which is named after a feature, a group of features
@@ -72,7 +101,7 @@ func (w *writer) isAmount() bool { return w.model.Outputs[0].Kind == inference.A
 // summary says what a score means. A churn risk is stated as the chance of coming back, which is
 // the number that users see everywhere else.
 func (w *writer) summary(value, typical float64) string {
-	format, subject := percent, "The "+strings.ReplaceAll(w.model.Name, "_", " ")+" score"
+	format, subject := Chance, "The "+strings.ReplaceAll(w.model.Name, "_", " ")+" score"
 	if w.isAmount() {
 		format = w.money
 	}
@@ -96,19 +125,24 @@ func (w *writer) summary(value, typical float64) string {
 
 // effect says how a contribution changes the number of the summary.
 func (w *writer) effect(contribution float64) string {
-	object, size := "the score", plural(100*math.Abs(contribution), "point")
+	object, size := "the score", points(contribution)
 	if w.isAmount() {
 		size = w.money(math.Abs(contribution))
 	}
 	switch w.label.Kind {
 	case label.Churn:
-		object, contribution = "the chance of coming back", -contribution
+		object, contribution = comingBack, -contribution
 	case label.Purchase, label.Redeem:
 		object = "the chance"
 	case label.NextOrder:
 		object = "the expected value"
 	}
-	if contribution < 0 {
+	return effect(object, size, contribution)
+}
+
+// effect says that something raises or lowers an object by a size, depending on the sign of change.
+func effect(object, size string, change float64) string {
+	if change < 0 {
 		return "lowers " + object + " by " + size
 	}
 	return "raises " + object + " by " + size

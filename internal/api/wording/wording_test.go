@@ -50,6 +50,24 @@ func TestChurnIsWordedAsComingBack(t *testing.T) {
 	}, explain(away, model, .6, .4, part("overdue", .01), part("visit_days_84", -.08), part("visit_days_28", .02), part("recency_days", .25), part("discounts", .001)))
 }
 
+func TestChurnOfAnotherPeriodIsAScore(t *testing.T) {
+	c := &footfallv1.Customer{Rhythm: away.GetRhythm(), ReturnForecast: &footfallv1.ReturnForecast{HorizonDays: 91}}
+	require.Equal(t, []string{
+		"The own model score for the next 28 days is over 99%, against 40% for a typical customer. The chance of coming back does not use it, because the shop's horizon is 91 days.",
+		"The last order was 170 days ago; this raises the score by 60 points.",
+	}, explain(c, predicting("churn_28d", inference.Probability, nil), 1, .4, part("recency_days", .6)))
+}
+
+func TestExplainFitted(t *testing.T) {
+	summary, reasons := ExplainFitted(&footfallv1.Customer{
+		Rhythm: away.GetRhythm(), Lifetime: &footfallv1.Lifetime{ShoppingDays: 5}, ReturnForecast: &footfallv1.ReturnForecast{ReturnProbability: .23, HorizonDays: 91},
+	}, .4, .8)
+	require.Equal(t, "The chance of coming back within 91 days is 23%, against 40% for a new customer right after the first order.", summary)
+	require.Len(t, reasons, 2)
+	require.Equal(t, "The last order was 170 days ago; this lowers the chance of coming back by 57 points.", reasons[0].GetSentence())
+	require.Equal(t, "The customer has had 5 shopping days and usually buys every 45 days; this raises the chance of coming back by 40 points.", reasons[1].GetSentence())
+}
+
 func TestAmountsAndOwnFeatures(t *testing.T) {
 	model := predicting("next_order_28d", inference.Amount, map[string]float32{"log_spend_84": float32(math.Log1p(100)), "opens": 1, "opened": 12.5, "age": 40})
 	model.Expressions = inference.ExpressionFeatures{{Name: "opens", Description: "e-mails opened in 30 days"}, {Name: "opened"}, {Name: "age", Missing: -1}}

@@ -17,6 +17,7 @@ import (
 	"footfall/actors"
 	"footfall/behavior"
 	"footfall/behavior/productstats"
+	"footfall/internal/learning/refit"
 	"footfall/messages"
 	"footfall/messages/health"
 	"footfall/store"
@@ -50,26 +51,28 @@ type Service struct {
 
 	// The fields below belong to Run. head is the one that was last read.
 	head     messages.Document
-	schedule schedule
+	schedule refit.Schedule
 }
 
 const (
 	headName, statsName = "head", "products"
 
-	pollInterval = time.Second
 	// refreshTimeout bounds the wait of Refresh, because a shard may be unavailable.
 	refreshTimeout = 20 * time.Second
 )
 
 // New returns a service that has no statistics yet.
-func New(c Config) *Service { return &Service{Config: c, refreshes: make(chan chan struct{})} }
+func New(c Config) *Service {
+	policy := refit.Policy{QuietPolls: 3, LargeChange: 1. / 3, SmallChanges: true}
+	return &Service{Config: c, refreshes: make(chan chan struct{}), schedule: refit.Schedule{Policy: policy, Now: c.Now}}
+}
 
 // Stats returns the current statistics, or nil before the first ones.
 func (s *Service) Stats() *productstats.Stats { return s.stats.Load() }
 
 // Run follows the stored statistics, and replaces them when they are out of date, until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
-	ticks := time.NewTicker(pollInterval)
+	ticks := time.NewTicker(refit.PollInterval)
 	defer ticks.Stop()
 	var (
 		previous error
@@ -115,14 +118,7 @@ func (s *Service) update(ctx context.Context, awaited bool) error {
 	if err := s.read(ctx); err != nil {
 		return err
 	}
-	began := s.Now()
-	now, due := s.schedule.poll(s.Status(), began, awaited)
-	if !due {
-		return s.schedule.failure
-	}
-	err := s.fit(ctx, now, began)
-	s.schedule.attempted(now, began, s.Now(), err)
-	return err
+	return s.schedule.Poll(ctx, s.Status(), awaited, s.fit)
 }
 
 // read loads the stored statistics if the head has changed. If either document is missing or
@@ -136,12 +132,12 @@ func (s *Service) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var last fit
+	var last refit.Fit
 	stats, err := productstats.DecodeStats(stored.Body)
 	if err == nil {
 		err = json.Unmarshal(head.Body, &last)
 	}
-	if s.head, s.schedule.last = head, last; err != nil {
+	if s.head, s.schedule.Last = head, last; err != nil {
 		s.Logger.Warn("the stored statistics of products are missing or damaged; they are computed again", "error", err)
 		return nil
 	}
@@ -149,14 +145,14 @@ func (s *Service) read(ctx context.Context) error {
 	return nil
 }
 
-// fit computes and stores the statistics. now is the progress of the shards before they are read.
-func (s *Service) fit(ctx context.Context, now progress, began time.Time) error {
+// fit computes and stores the statistics.
+func (s *Service) fit(ctx context.Context, last refit.Fit) error {
 	sample, err := s.Sample(ctx)
 	if err != nil {
 		return err
 	}
 	stats := sample.Fit(sample.Day())
-	last := fit{Progress: now, Time: s.Now(), Took: s.Now().Sub(began)}
+	last.Took = s.Now().Sub(last.Time)
 	if err := s.write(ctx, stats, last); err != nil {
 		return fmt.Errorf("they cannot be stored: %w", err)
 	}
@@ -167,7 +163,7 @@ func (s *Service) fit(ctx context.Context, now progress, began time.Time) error 
 
 // write stores the statistics and then the head, so a crash in between leads to another fit. It
 // fails if another node has replaced the head meanwhile.
-func (s *Service) write(ctx context.Context, stats *productstats.Stats, last fit) error {
+func (s *Service) write(ctx context.Context, stats *productstats.Stats, last refit.Fit) error {
 	body, err := stats.Encode()
 	if err != nil {
 		return err

@@ -63,7 +63,7 @@ func (s *testShop) check(t *testing.T, today int32, want cycle.Horizons, filled 
 }
 
 // byRhythm are the shipped audiences that every shop with regular customers should fill.
-var byRhythm = []string{"about_to_leave", "overdue", "spending_falls", "big_spender_back", "one_time_buyer", "two_orders_then_nothing"}
+var byRhythm = []string{"about_to_leave", "overdue", "spending_falls", "big_spender_back", "one_time_buyer", "two_orders_then_nothing", "likely_to_buy"}
 
 func TestShippedAudiencesOfRealShops(t *testing.T) {
 	local.SkipUnlessHeavy(t)

@@ -38,7 +38,7 @@ func forecastFunctions(shop *value.Shop) []Function {
 			if !ok || m == nil {
 				return 0, false
 			}
-			return m.Orders(b, value.Year), true
+			return shop.ExpectedOrders(b), true
 		}},
 		{"expected_day_spend", 2, func(a []float64) (float64, bool) {
 			b, ok := value.BuyerOf(&behavior.Lifetime{ShoppingDays: uint64(a[0]), Spend: int64(a[1])}, 0)

@@ -59,7 +59,7 @@ func NewShowCommand(app *cli.App) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&opts.at, "at", "", "show the customer as of this `TIME`: RFC 3339, or a date for the end of that day")
 	cmd.Flags().StringVar(&opts.waitFor, "wait-for", "", "answer only after the event with this `ID` has been applied")
-	cmd.Flags().StringVar(&opts.explain, "explain", "", "say in sentences why the customer has the score of this `MODEL`")
+	cmd.Flags().StringVar(&opts.explain, "explain", "", "say in sentences why the customer has the score of this `MODEL`, or the return_probability")
 	cmd.Flags().BoolVar(&opts.allowStale, "allow-stale", false, "accept an answer from a node that may no longer own the customer; the output says how stale it may be")
 	cmd.Flags().BoolVar(&opts.scores, "scores", false, "also show the scores of the churn and purchase models, for which the chance to come back stands")
 	cmd.Flags().BoolVar(&opts.history, "history", false, "list the events of the customer with the state after each")

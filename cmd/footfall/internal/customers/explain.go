@@ -27,6 +27,9 @@ func printExplanation(app *cli.App, c *footfallv1.Customer, currency string) err
 	for _, r := range e.GetReasons() {
 		fmt.Fprintf(app.Out, "- %s\n", r.GetSentence())
 	}
+	if e.GetVersion() == "" { // the shop's fitted model has no features
+		return nil
+	}
 	digits, unit := 3, ""
 	if slices.ContainsFunc(c.GetScores(), func(s *footfallv1.Score) bool { return s.GetModel() == e.GetModel() && s.GetKind() == amountKind }) {
 		digits, unit = 2, " "+currency

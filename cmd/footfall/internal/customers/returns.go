@@ -8,6 +8,7 @@ import (
 	"footfall/actors/audiences/expression"
 	"footfall/behavior/cycle"
 	"footfall/cmd/footfall/internal/cli"
+	"footfall/internal/api/wording"
 	"footfall/messages/footfallv1"
 )
 
@@ -25,6 +26,6 @@ func printReturn(app *cli.App, f *footfallv1.ReturnForecast, currency string) {
 	if f == nil {
 		return
 	}
-	fmt.Fprintf(app.Out, "\n%s\n%.0f%% chance within %s (%s), %s %s at stake\n", text.Bold.Sprint("Coming back"), 100*f.GetReturnProbability(),
+	fmt.Fprintf(app.Out, "\n%s\n%s chance within %s (%s), %s %s at stake\n", text.Bold.Sprint("Coming back"), wording.Chance(f.GetReturnProbability()),
 		cycle.FormatDays(int(f.GetHorizonDays())), returnSourceText[f.GetSource()], f.GetMoneyAtStake(), currency)
 }

@@ -17,6 +17,7 @@ import (
 	"footfall/client"
 	"footfall/cmd/footfall/internal/format"
 	"footfall/cmd/footfall/internal/ingest"
+	"footfall/internal/api/wording"
 	"footfall/internal/datasets"
 	"footfall/internal/learning/quality"
 	"footfall/messages"
@@ -154,7 +155,7 @@ func (s segment) describe(currency string) string {
 		d = "shops every " + format.Days(s.Gap) + ", " + d
 	}
 	if s.Returns != nil {
-		d += fmt.Sprintf(", %.0f%% will buy within a week", *s.Returns*100)
+		d += ", " + wording.Chance(*s.Returns) + " will buy within a week"
 	}
 	return d
 }
@@ -240,7 +241,7 @@ var interestingRules = []struct {
 		},
 		func(c *footfallv1.Customer, _ string) string {
 			v, _ := scoreOf(c, churnModel)
-			return fmt.Sprintf("likely to leave: shopped within 4 weeks, %.0f%% risk of staying away for the next 4", v*100)
+			return fmt.Sprintf("likely to leave: shopped within 4 weeks, %s risk of staying away for the next 4", wording.Chance(v))
 		},
 	},
 	{

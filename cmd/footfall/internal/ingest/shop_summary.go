@@ -13,6 +13,7 @@ import (
 	"footfall/client"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/format"
+	"footfall/internal/api/wording"
 	"footfall/messages/footfallv1"
 )
 
@@ -83,8 +84,8 @@ func SummarizeShop(ctx context.Context, app *cli.App, c *client.Client) (*ShopSu
 // whyLeaving explains why a customer is about to leave.
 func whyLeaving(c *footfallv1.ListedCustomer, horizonDays int) string {
 	v := c.GetValues()
-	return fmt.Sprintf("usually buys every %s, last order %.0f days ago; %.0f%% chance to come back within %s",
-		format.Days(v["usual_gap"]), math.Floor(v["since(purchase)"]), v["return_probability"]*100, cycle.FormatDays(horizonDays))
+	return fmt.Sprintf("usually buys every %s, last order %.0f days ago; %s chance to come back within %s",
+		format.Days(v["usual_gap"]), math.Floor(v["since(purchase)"]), wording.Chance(v["return_probability"]), cycle.FormatDays(horizonDays))
 }
 
 // PrintShop prints the customers who are about to leave. s may be nil.

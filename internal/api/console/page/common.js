@@ -158,6 +158,8 @@ const whole = new Intl.NumberFormat('en', {maximumFractionDigits: 0});
 const decimal = new Intl.NumberFormat('en', {maximumFractionDigits: 1});
 export const number = n => (Math.abs(n) < 10 ? decimal : whole).format(n);
 export const share = n => new Intl.NumberFormat('en', {style: 'percent', maximumFractionDigits: 0}).format(n);
+// chance formats a probability. It never rounds to a certainty.
+export const chance = p => p < .005 ? 'under 1%' : p >= .995 ? 'over 99%' : share(p);
 export const title = name => (name.charAt(0).toUpperCase() + name.slice(1)).replaceAll('_', ' ');
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
 export const currency = () => ({style: 'currency', currency: settings?.currency || 'USD', currencyDisplay: 'narrowSymbol'});

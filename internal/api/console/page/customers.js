@@ -1,6 +1,6 @@
 // Customers: a list by rule, and everything about one customer.
 import {columns} from './charts.js';
-import {ago, call, clock, day, el, link, meter, missing, money, number, path, period, plural, problem, repeat, share, shop, span, table, title, update, warnings} from './common.js';
+import {ago, call, chance, clock, day, el, link, meter, missing, money, number, path, period, plural, problem, repeat, shop, span, table, title, update, warnings} from './common.js';
 import {likes} from './likes.js';
 import {privacy} from './privacy.js';
 import {predictsReturn, returnChance} from './returns.js';
@@ -106,6 +106,7 @@ async function customer(id, signal) {
       call(`${address}?forecast=true`, {signal}), call(`${address}/history?limit=${limit}`, {signal}), call('v1/audiences', {signal}).catch(() => ({audiences: []})),
     ]);
     const explainable = c.scores.filter(({kind}) => kind !== 'segment');
+    if (c.return_forecast && c.return_forecast.source !== 'model') explainable.push({model: 'return_probability'});
     const explanations = await Promise.allSettled(explainable.map(({model}) => call(`${address}?explain=${model}`, {signal})));
     const titles = Object.fromEntries(audiences.map(({name, title}) => [name, title || name]));
     const version = JSON.stringify([c.lifetime, entries.at(-1)?.offset]);
@@ -195,7 +196,7 @@ function profile(c, titles, explanations) {
     ].map(([title, value, note]) => el('div', {}, el('dt', {}, title), el('dd', {}, value), el('dd', {className: 'note'}, note)))),
     el('div', {className: 'columns'}, predicted ? el('div', {}, behaviour) : behaviour,
       predicted && el('section', {}, el('h2', {}, 'Forecasts'),
-        c.rhythm && returnChance(c, explanations.find(e => e?.model === 'churn_risk')), scores.filter(s => !predictsReturn(s)).map(shown),
+        c.rhythm && returnChance(c, explanations.find(e => e?.model === (c.return_forecast?.source === 'model' ? 'churn_risk' : 'return_probability'))), scores.filter(s => !predictsReturn(s)).map(shown),
         scores.some(predictsReturn) && el('details', {}, el('summary', {}, 'Raw scores of the churn and purchase models'), scores.filter(predictsReturn).map(shown)))),
     names.length > 0 && el('section', {}, el('h2', {}, 'Profile'), el('dl', {className: 'pairs'}, names.flatMap(([name, value]) => [el('dt', {}, name.replaceAll('_', ' ')), el('dd', {}, value)]))),
   ].filter(Boolean);
@@ -218,7 +219,7 @@ function memberships(c, titles) {
 function forecast({model, value, version, kind, horizon_days: days}, explanation) {
   const amount = kind === 'amount';
   return el('div', {className: 'forecast'},
-    el('h3', {title: `Version ${version}`}, title(model) + (days ? `, next ${period(days)}` : ''), el('b', {}, (amount ? money : share)(value))), !amount && meter(value), explained(explanation));
+    el('h3', {title: `Version ${version}`}, title(model) + (days ? `, next ${period(days)}` : ''), el('b', {}, (amount ? money : chance)(value))), !amount && meter(value), explained(explanation));
 }
 
 // explained shows the summary of an explanation and its three main reasons.

@@ -1,5 +1,5 @@
 // The chance of coming back: of one customer, and how last period's flags turned out.
-import {call, el, meter, money, number, period, problem, share, table} from './common.js';
+import {call, chance, el, meter, money, number, period, problem, share, table} from './common.js';
 
 const sources = {
   model: 'From the trained churn model.',
@@ -10,13 +10,13 @@ const sources = {
 // predictsReturn reports whether a score is another chance of coming back, or its opposite.
 export const predictsReturn = ({model}) => /^(churn_risk|purchase_prediction|purchase_sequence)$/.test(model);
 
-// returnChance shows a customer's chance of coming back. explanation is that of the churn model's score.
+// returnChance shows a customer's chance of coming back. explanation is that of return_probability.
 export function returnChance({return_forecast: f}, explanation) {
   if (!f) return el('p', {className: 'empty'}, 'The chance to come back is known a few seconds after the shop’s first orders.');
   return el('div', {className: 'forecast'},
-    el('h3', {}, `Chance to come back within ${period(f.horizon_days)}`, el('b', {}, share(f.return_probability))), meter(f.return_probability),
+    el('h3', {}, `Chance to come back within ${period(f.horizon_days)}`, el('b', {}, chance(f.return_probability))), meter(f.return_probability),
     el('p', {className: 'soft'}, `${money(f.money_at_stake)} at stake. ${sources[f.source]}`),
-    f.source === 'model' && el('ul', {}, (explanation?.reasons ?? []).slice(0, 3).map(({sentence}) => el('li', {}, sentence))));
+    el('ul', {}, (explanation?.reasons ?? []).slice(0, 3).map(({sentence}) => el('li', {}, sentence))));
 }
 
 // pastFlags returns an element that fills itself with the report leaving, so that its page need not wait.

@@ -1,5 +1,5 @@
 // Rules are expressions about a customer: a field to write them in, and words for the values that made one true.
-import {call, el, money, number, period, plural, share, span} from './common.js';
+import {call, chance, el, money, number, period, plural, share, span} from './common.js';
 
 // horizon is the period of return_probability in days, once loadHorizon has read it.
 let horizon = '';
@@ -29,7 +29,7 @@ const phrases = {
   overdue: v => v >= 1 ? `${number(v)} times the usual gap since the last order` : '',
   departments_28: v => `${plural(v, 'department')} in 4 weeks`,
   discount_share_84: v => `${share(v)} discount in 12 weeks`,
-  return_probability: v => `${share(v)} chance to come back${horizon && ` within ${period(horizon)}`}`,
+  return_probability: v => `${chance(v)} chance to come back${horizon && ` within ${period(horizon)}`}`,
   money_at_stake: v => `${money(v)} at stake`,
   purchases: v => plural(v, 'order'),
   shopping_days: v => plural(v, 'shopping day'),
