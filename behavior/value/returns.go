@@ -62,7 +62,7 @@ func (m *Returns) probabilityInYear(b Buyer) float64 {
 func (m *Returns) probabilityAfter(p *past, daysAway int32, days int) float64 {
 	g, away := m.Weights.gapAfter(p.covariates()), float64(max(0, daysAway))/p.horizon
 	if float64(daysAway) <= p.resolution() { // the fit cannot tell such a gap from the shortest ones
-		away = min(away, g.scale)
+		away = min(away, math.Exp(g.lnScale))
 	}
 	return g.endsWithin(away, float64(days)/p.horizon)
 }
@@ -156,9 +156,9 @@ type weights [len(terms)]float64
 type gap struct {
 	// lapse is the chance that the customer has lapsed.
 	lapse float64
-	// Active customers buy at a rate with the mean 1/scale, which is the more certain the higher
-	// shape is. Lapsed customers buy at the rate revival / (1 + time away).
-	scale, shape, revival float64
+	// Active customers buy at a rate with the mean exp(-lnScale), which is the more certain the
+	// higher shape is. Lapsed customers buy at the rate revival / (1 + time away).
+	lnScale, shape, revival float64
 	// regularity is 0 if active customers buy at random times, and high if they keep a rhythm.
 	regularity float64
 }
@@ -172,19 +172,31 @@ func (w *weights) gapAfter(c covariates) gap {
 		out[terms[k].field] += weight * c[terms[k].covariate]
 	}
 	for i := range out {
-		out[i] = math.Exp(min(max(out[i], -maxExponent), maxExponent))
+		out[i] = min(max(out[i], -maxExponent), maxExponent)
 	}
-	return gap{out[lapse] / (1 + out[lapse]), out[scale], out[shape], out[revival], out[regularity]}
+	odds := math.Exp(out[lapse])
+	return gap{odds / (1 + odds), out[scale], math.Exp(out[shape]), math.Exp(out[revival]), math.Exp(out[regularity])}
+}
+
+// logTime has the logarithms of a time t in horizons, and of 1 + t. A fit computes them only once.
+// The zero value is the time 0.
+type logTime struct{ ln, ln1p float64 }
+
+func newLogTime(t float64) logTime {
+	if t == 0 {
+		return logTime{}
+	}
+	return logTime{math.Log(t), math.Log1p(t)}
 }
 
 // longer returns the chance that a gap is longer than a time, and its derivatives.
-func (g gap) longer(t float64) (chance float64, derivatives gapFields) {
-	if t == 0 {
+func (g gap) longer(t logTime) (chance float64, derivatives gapFields) {
+	if t == (logTime{}) {
 		return 1, gapFields{}
 	}
-	power, lnTime := 1+g.regularity, math.Log(t/g.scale)
+	power, lnTime := 1+g.regularity, t.ln-g.lnScale
 	due := math.Exp(min(power*lnTime, maxExponent))
-	lnActive, lnLapsed := -g.shape*math.Log1p(due/g.shape), -g.revival*math.Log1p(t)
+	lnActive, lnLapsed := -g.shape*math.Log1p(due/g.shape), -g.revival*t.ln1p
 	active, lapsed := (1-g.lapse)*math.Exp(lnActive), g.lapse*math.Exp(lnLapsed)
 	byDue := g.shape * due / (g.shape + due)
 	return active + lapsed, gapFields{
@@ -201,7 +213,7 @@ const tiny = 1e-300
 
 // endsWithin returns the chance that a gap ends within a period after it has taken some time.
 func (g gap) endsWithin(away, period float64) float64 {
-	now, _ := g.longer(away)
-	then, _ := g.longer(away + period)
+	now, _ := g.longer(newLogTime(away))
+	then, _ := g.longer(newLogTime(away + period))
 	return max(0, now-then) / (now + tiny)
 }

@@ -15,8 +15,10 @@ const (
 	shrinkage = 8
 	// minChance limits the influence of a single gap.
 	minChance = 1e-12
-	// maxGaps bounds the gaps of a fit, and so its time: about a second.
+	// maxGaps bounds the gaps of a fit, and so its time: about half a second.
 	maxGaps = 80_000
+	// sampledGaps is the number of gaps that suffice to come close to the best weights.
+	sampledGaps = 8000
 )
 
 // FitReturns fits a model to the shopping days of customers, each oldest first. It ignores the days
@@ -60,7 +62,8 @@ func LastBusyDay(customers [][]int32, today int32) int32 {
 // at to or before; to is 0 if it has not ended.
 type observedGap struct {
 	covariates
-	from, to, weight float64
+	from, to logTime
+	weight   float64
 }
 
 // observeGaps returns the gaps as they were known at the end of a day, or a sample of them.
@@ -87,13 +90,13 @@ func observeGaps(customers [][]int32, end int32, horizon int) (out []observedGap
 			return
 		}
 		credit--
-		o := observedGap{covariates: p.covariates(), weight: max(weight, minWeight), from: float64(end-rest[0]) / p.horizon}
+		from, to := float64(end-rest[0])/p.horizon, 0.
 		if len(rest) > 1 && rest[1] <= end {
 			step := p.resolution()
 			steps := math.Ceil(float64(rest[1]-rest[0]) / step)
-			o.from, o.to = (steps-1)*step/p.horizon, min(steps*step/p.horizon, o.from)
+			from, to = (steps-1)*step/p.horizon, min(steps*step/p.horizon, from)
 		}
-		out = append(out, o)
+		out = append(out, observedGap{p.covariates(), newLogTime(from), newLogTime(to), max(weight, minWeight)})
 	})
 	return out
 }
@@ -109,7 +112,7 @@ func (p *past) resolution() float64 {
 // [gap.longer] does.
 func (g gap) logLikelihood(o *observedGap) (ln float64, derivatives gapFields) {
 	chance, derivatives := g.longer(o.from)
-	if o.to > 0 {
+	if o.to != (logTime{}) {
 		later, less := g.longer(o.to)
 		chance -= later
 		for i := range derivatives {
@@ -127,6 +130,7 @@ const weightCount = len(weights{})
 
 // gapsLoss is the negative log-likelihood of some gaps plus the shrinkage, at some weights. The
 // products of the gaps' gradients stand for its Hessian (Berndt, Hall, Hall and Hausman, 1974).
+// It only steers the search, so a sample of the gaps suffices for it.
 type gapsLoss struct {
 	gaps     []observedGap
 	prior    weights
@@ -136,13 +140,16 @@ type gapsLoss struct {
 	hessian  [weightCount * weightCount]float64 // the upper triangle
 }
 
+// sampleStride returns n such that every n-th of the gaps is a sample of about sampledGaps.
+func sampleStride(gaps []observedGap) int { return max(1, len(gaps)/sampledGaps) }
+
 // evaluate computes the loss at some weights, unless it is known there.
 func (l *gapsLoss) evaluate(x []float64) *gapsLoss {
 	if slices.Equal(x, l.at) {
 		return l
 	}
 	*l = gapsLoss{gaps: l.gaps, prior: l.prior, at: slices.Clone(x)}
-	w := weights(x)
+	w, stride := weights(x), sampleStride(l.gaps)
 	for i := range l.gaps {
 		o := &l.gaps[i]
 		ln, derivatives := w.gapAfter(o.covariates).logLikelihood(o)
@@ -150,10 +157,13 @@ func (l *gapsLoss) evaluate(x []float64) *gapsLoss {
 		var own [weightCount]float64
 		for k := range own {
 			own[k] = derivatives[terms[k].field] * o.covariates[terms[k].covariate]
+			l.gradient[k] -= o.weight * own[k]
+		}
+		if i%stride != 0 {
+			continue
 		}
 		for k, v := range &own {
-			v *= o.weight
-			l.gradient[k] -= v
+			v *= o.weight * float64(stride)
 			for j := k; j < weightCount; j++ {
 				l.hessian[k*weightCount+j] += v * own[j]
 			}
@@ -176,17 +186,33 @@ func fitWeights(gaps []observedGap) weights {
 	for k := range terms {
 		prior[k] = terms[k].typical
 	}
-	with, loss := (&gapsLoss{gaps: gaps, prior: prior}).minimize(prior)
+	// Most steps of both searches need only a sample.
+	var sample []observedGap
+	stride := sampleStride(gaps)
+	for i := 0; stride > 1 && i < len(gaps); i += stride {
+		o := gaps[i]
+		o.weight *= float64(stride)
+		sample = append(sample, o)
+	}
+	search := func(start weights) (weights, float64) {
+		converged := optimize.FunctionConverge{Absolute: .1, Iterations: 2}
+		if sample != nil {
+			start, _ = (&gapsLoss{gaps: sample, prior: prior}).minimize(start, converged)
+			converged = optimize.FunctionConverge{Absolute: 1, Iterations: 1} // chance moves the loss by more
+		}
+		return (&gapsLoss{gaps: gaps, prior: prior}).minimize(start, converged)
+	}
+	with, loss := search(prior)
 	start := with
 	start[0], prior[0] = never, never
-	if without, other := (&gapsLoss{gaps: gaps, prior: prior}).minimize(start); other < loss-clearly {
+	if without, other := search(start); other < loss-clearly {
 		return without
 	}
 	return with
 }
 
 // minimize returns the weights with the lowest loss, by Newton's method, and that loss.
-func (l *gapsLoss) minimize(start weights) (weights, float64) {
+func (l *gapsLoss) minimize(start weights, converged optimize.FunctionConverge) (weights, float64) {
 	// A line search that finds no better point has come as close as numbers allow: that is no failure.
 	result, _ := optimize.Minimize(optimize.Problem{
 		Func: func(x []float64) float64 { return l.evaluate(x).value },
@@ -194,9 +220,7 @@ func (l *gapsLoss) minimize(start weights) (weights, float64) {
 		Hess: func(out *mat.SymDense, x []float64) {
 			out.CopySym(mat.NewSymDense(weightCount, l.evaluate(x).hessian[:]))
 		},
-	}, start[:], &optimize.Settings{
-		MajorIterations: 40, Converger: &optimize.FunctionConverge{Absolute: .1, Iterations: 2},
-	}, &optimize.Newton{Linesearcher: &optimize.Backtracking{}})
+	}, start[:], &optimize.Settings{MajorIterations: 40, Converger: &converged}, &optimize.Newton{Linesearcher: &optimize.Backtracking{}})
 	if result == nil || math.IsNaN(result.F) || math.IsInf(result.F, 0) {
 		return start, math.Inf(1)
 	}
