@@ -74,12 +74,6 @@ const (
 	listLength = 10
 )
 
-// backtestCase has a customer's purchases up to a cut-off day, and on the next shopping day.
-type backtestCase struct {
-	hash       uint32
-	past, next []purchase
-}
-
 // tune chooses the formula that would have predicted the latest orders best. It assumes the default
 // formula, with a longer half-life in a slow shop, unless another one is clearly better: the best
 // of many similar formulas is mostly luck.
@@ -129,20 +123,14 @@ func (s *Sample) medianGap(day int32) int32 {
 }
 
 // backtestCases returns customers who have bought both up to a cut-off day and after it.
-func (s *Sample) backtestCases(cutOff, day int32) (cases []backtestCase) {
-	for i, own := range s.customers(day) {
-		if past, later := splitAfter(own, cutOff); len(past) > 0 && len(later) > 0 {
-			next, _ := splitAfter(later, later[0].Day)
-			cases = append(cases, backtestCase{s.hashes[i], past, next})
-		}
-	}
-	slices.SortFunc(cases, func(a, b backtestCase) int { return cmp.Compare(a.hash, b.hash) })
+func (s *Sample) backtestCases(cutOff, day int32) []Comeback {
+	cases := slices.SortedFunc(s.Comebacks(cutOff, day-cutOff), func(a, b Comeback) int { return cmp.Compare(a.Customer, b.Customer) })
 	return cases[:min(len(cases), maxCases)]
 }
 
 // backtest ranks the earlier products of its cases by formulas.
 type backtest struct {
-	cases  []backtestCase
+	cases  []Comeback
 	cutOff int32
 	// candidates has the distinct products of each case. slots has, for each of the case's past
 	// purchases, the index of its candidate.
@@ -159,7 +147,7 @@ type candidate struct {
 	hit   bool
 }
 
-func newBacktest(cases []backtestCase, tallies []tally, then *Stats) *backtest {
+func newBacktest(cases []Comeback, tallies []tally, then *Stats) *backtest {
 	b := &backtest{cases: cases, cutOff: then.Day, candidates: make([][]candidate, len(cases)), slots: make([][]int32, len(cases))}
 	levels := map[int32]int32{}
 	slotOf := make([]int32, len(tallies)) // 1 + the index of the candidate

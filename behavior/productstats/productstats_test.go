@@ -2,7 +2,6 @@ package productstats
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"strconv"
@@ -238,7 +237,7 @@ func TestLargeShop(t *testing.T) {
 		shards[0].Merge(decoded)
 	}
 	s := direct.Counts(today)
-	require.Less(t, len(maps.Collect(direct.Customers())), maxCustomers)
+	require.Less(t, len(direct.hashes), maxCustomers)
 	require.InEpsilon(t, customers, s.Get("tea").Popular, .02)
 	require.InEpsilon(t, customers/4, s.Get("ham").Buyers, .02)
 	require.Equal(t, s.products, shards[0].Counts(shards[0].Day()).products)

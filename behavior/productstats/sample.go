@@ -207,19 +207,35 @@ func splitAfter(own []purchase, day int32) (before, after []purchase) {
 	return own[:n], own[n:]
 }
 
-// Customers yields the hash of each customer's ID, and the purchases, sorted by day. A slice is valid
-// until the next.
-func (s *Sample) Customers() iter.Seq2[uint32, []Purchase] {
-	return func(yield func(uint32, []Purchase) bool) {
-		var named []Purchase
-		for i, own := range s.customers(s.through) {
-			named = named[:0]
-			for _, p := range own {
-				named = append(named, Purchase{s.products[p.Product].ID, p.Day})
-			}
-			if !yield(s.hashes[i], named) {
-				return
+// Comeback has a customer's purchases up to a day, and on the next shopping day.
+type Comeback struct {
+	// Customer is the hash of the customer's ID.
+	Customer   uint32
+	past, next []purchase
+}
+
+// Comebacks yields the customers who have bought both up to a day and within a horizon after it, in
+// days.
+func (s *Sample) Comebacks(day, horizon int32) iter.Seq[Comeback] {
+	return func(yield func(Comeback) bool) {
+		for i, own := range s.customers(min(s.through, day+horizon)) {
+			if past, later := splitAfter(own, day); len(past) > 0 && len(later) > 0 {
+				if next, _ := splitAfter(later, later[0].Day); !yield(Comeback{s.hashes[i], past, next}) {
+					return
+				}
 			}
 		}
 	}
+}
+
+// PastCount returns the number of the purchases up to the day.
+func (c Comeback) PastCount() int { return len(c.past) }
+
+// Purchases returns the purchases of one of the sample's comebacks, sorted by day.
+func (s *Sample) Purchases(c Comeback) (past, next []Purchase) {
+	all := make([]Purchase, 0, len(c.past)+len(c.next))
+	for _, p := range slices.Concat(c.past, c.next) {
+		all = append(all, Purchase{s.products[p.Product].ID, p.Day})
+	}
+	return all[:len(c.past)], all[len(c.past):]
 }

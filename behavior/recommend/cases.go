@@ -1,7 +1,6 @@
 package recommend
 
 import (
-	"cmp"
 	"encoding/binary"
 	"iter"
 	"math"
@@ -78,24 +77,22 @@ func LastSunday(day, horizon int32) int32 {
 func (b *Backtest) Cases(day int32, maxRows int) iter.Seq[Case] {
 	return func(yield func(Case) bool) {
 		rows := 0
-		for _, own := range b.Sample.Customers() {
-			if past, next := b.split(own, day); len(next) > 0 {
-				rows += min(len(past), Reranked)
-			}
+		for c := range b.Sample.Comebacks(day, b.Horizon) {
+			rows += min(c.PastCount(), Reranked)
 		}
 		if rows == 0 {
 			return
 		}
 		var p Purchases
 		stats := b.Sample.Counts(day)
-		for customer, own := range b.Sample.Customers() {
-			past, next := b.split(own, day)
-			if len(next) == 0 || draw(customer, day) >= float64(maxRows)/float64(rows) {
+		for back := range b.Sample.Comebacks(day, b.Horizon) {
+			if draw(back.Customer, day) >= float64(maxRows)/float64(rows) {
 				continue
 			}
+			past, next := b.Sample.Purchases(back)
 			p.loadSampled(past, day)
 			list := p.BuyAgain(b.Formula, stats, b.Catalogue, Reranked)
-			c := Case{Customer: customer, Features: p.AppendFeatures(nil, list, stats)}
+			c := Case{Customer: back.Customer, Features: p.AppendFeatures(nil, list, stats)}
 			for _, bought := range next {
 				if !isExcluded(b.Catalogue, bought.ProductID) {
 					c.BasketSize++
@@ -110,20 +107,6 @@ func (b *Backtest) Cases(day int32, maxRows int) iter.Seq[Case] {
 			}
 		}
 	}
-}
-
-// split returns a customer's purchases up to a day, and the purchases of the next shopping day within the
-// horizon.
-func (b *Backtest) split(own []productstats.Purchase, day int32) (past, next []productstats.Purchase) {
-	countThrough := func(day int32) int {
-		n, _ := slices.BinarySearchFunc(own, day+1, func(p productstats.Purchase, day int32) int { return cmp.Compare(p.Day, day) })
-		return n
-	}
-	n := countThrough(day)
-	if n == len(own) || own[n].Day > day+b.Horizon {
-		return own[:n], nil
-	}
-	return own[:n], own[n:countThrough(own[n].Day)]
 }
 
 // draw returns a number from 0 to 1 that depends only on a customer and a day.

@@ -186,7 +186,7 @@ func fitWeights(gaps []observedGap) weights {
 	for k := range terms {
 		prior[k] = terms[k].typical
 	}
-	// Most steps of both searches need only a sample.
+	// Most steps of both searches need only a sample, and only the winner needs the last steps.
 	var sample []observedGap
 	stride := sampleStride(gaps)
 	for i := 0; stride > 1 && i < len(gaps); i += stride {
@@ -194,21 +194,25 @@ func fitWeights(gaps []observedGap) weights {
 		o.weight *= float64(stride)
 		sample = append(sample, o)
 	}
-	search := func(start weights) (weights, float64) {
-		converged := optimize.FunctionConverge{Absolute: .1, Iterations: 2}
-		if sample != nil {
-			start, _ = (&gapsLoss{gaps: sample, prior: prior}).minimize(start, converged)
-			converged = optimize.FunctionConverge{Absolute: 1, Iterations: 1} // chance moves the loss by more
+	exactly, roughly := optimize.FunctionConverge{Absolute: .1, Iterations: 2}, optimize.FunctionConverge{Absolute: 1, Iterations: 1}
+	search := func(l *gapsLoss, start weights) (weights, float64) {
+		if sample == nil {
+			return l.minimize(start, exactly)
 		}
-		return (&gapsLoss{gaps: gaps, prior: prior}).minimize(start, converged)
+		start, _ = (&gapsLoss{gaps: sample, prior: l.prior}).minimize(start, exactly)
+		return l.minimize(start, roughly)
 	}
-	with, loss := search(prior)
-	start := with
-	start[0], prior[0] = never, never
-	if without, other := search(start); other < loss-clearly {
-		return without
+	winner := &gapsLoss{gaps: gaps, prior: prior}
+	best, loss := search(winner, prior)
+	start, without := best, &gapsLoss{gaps: gaps, prior: prior}
+	start[0], without.prior[0] = never, never
+	if other, otherLoss := search(without, start); otherLoss < loss-clearly {
+		winner, best = without, other
 	}
-	return with
+	if sample != nil {
+		best, _ = winner.minimize(best, exactly)
+	}
+	return best
 }
 
 // minimize returns the weights with the lowest loss, by Newton's method, and that loss.
