@@ -40,7 +40,7 @@ func TestValue(t *testing.T) {
 			if !ok || strings.HasPrefix(id, messages.GuestPrefix) || h.Record.Shared() {
 				continue
 			}
-			f := s.Forecast(b)
+			f := s.Value.Forecast(b, value.Year)
 			if f.Revenue >= from && f.Revenue < below {
 				if known := h.Record.KnownAs(); known != "" {
 					id = known
