@@ -1,6 +1,9 @@
 package node
 
 import (
+	"context"
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"footfall/actors/resync"
@@ -16,8 +19,14 @@ func (n *Node) openDelivery(reg prometheus.Registerer) error {
 	o := delivery.Options{
 		Destinations: n.cfg.Destinations,
 		Store:        n.documents,
+		Shards:       n.cfg.Shards,
 		Customers:    n.host,
-		Committed:    n.host.Committed,
+		// The API is opened later, but before the first shard starts.
+		Profile: func(ctx context.Context, id string) (*footfallv1.Customer, error) { return n.api.Profile(ctx, id) },
+		Recommend: func(ctx context.Context, r *footfallv1.RecommendRequest) (*footfallv1.Recommendations, error) {
+			return n.api.Recommend(ctx, r)
+		},
+		Committed: n.host.Committed,
 		Encode: func(t *footfallv1.Transition) ([]byte, error) {
 			return messages.Marshaler{FeatureIndex: behavior.FeatureIndex}.Marshal(t)
 		},
@@ -29,6 +38,11 @@ func (n *Node) openDelivery(reg prometheus.Registerer) error {
 	}
 	if n.broker != nil { // otherwise the interface must be nil
 		o.Broker = n.broker
+	}
+	if n.cfg.Clustered() {
+		o.Permit = func(ctx context.Context, name string) (context.Context, func(time.Duration), error) {
+			return n.api.PermitCall(ctx, delivery.LimitsShard, name)
+		}
 	}
 	var err error
 	if n.delivery, err = delivery.New(o); err != nil {

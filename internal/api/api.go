@@ -115,6 +115,12 @@ type API struct {
 	Report func(ctx context.Context, r *footfallv1.GetReportRequest, flush bool) (*footfallv1.Report, error)
 	// CheckRule validates the expression where as ListCustomers does, and returns its warnings.
 	CheckRule func(ctx context.Context, where string) (warnings []string, err error)
+	// Profile returns a customer as GetCustomer does, but nil for an unknown ID.
+	Profile func(ctx context.Context, customerID string) (*footfallv1.Customer, error)
+	// Recommend is the Recommend call.
+	Recommend func(context.Context, *footfallv1.RecommendRequest) (*footfallv1.Recommendations, error)
+	// PermitCall calls Delivery.Permit at the owner of a shard.
+	PermitCall func(ctx context.Context, shard int, destination string) (context.Context, func(time.Duration), error)
 	// WaitIdle waits until all shards of the cluster have folded their logs, like the WaitIdle call.
 	WaitIdle func(context.Context) error
 	// SamplePurchases adds the purchases of any shard of the cluster to a sample. After an error the
@@ -198,6 +204,9 @@ func New(o Options) (*API, error) {
 		CancelCalls:  func() { cancel(errStopping) },
 		Report:       customers.makeReport,
 		CheckRule:    customers.checkRule,
+		Profile:      customers.profile,
+		Recommend:    customers.Recommend,
+		PermitCall:   audiences.permitCall,
 		health:       health.NewServer(),
 		patterns:     s.patterns,
 	}
@@ -222,7 +231,7 @@ func New(o Options) (*API, error) {
 		footfallv1.RegisterAdminServiceServer(server, admin)
 		healthpb.RegisterHealthServer(server, &healthServer{a.health, o.Ready})
 		if router != nil {
-			footfallv1.RegisterNodeServiceServer(server, &peerService{cluster: o.Cluster, admin: admin, ingest: ingest, customers: customers, campaigns: campaigns, purchases: purchases, transitions: o.Delivery})
+			footfallv1.RegisterNodeServiceServer(server, &peerService{cluster: o.Cluster, admin: admin, ingest: ingest, customers: customers, campaigns: campaigns, purchases: purchases, delivery: o.Delivery})
 		}
 		if inferenceServer != nil {
 			inferencev2.RegisterGRPCInferenceServiceServer(server, inferenceServer)

@@ -25,6 +25,10 @@ type Delivery interface {
 	// Shards returns the shards that the other methods cover.
 	Shards() []uint32
 	Destinations() []*footfallv1.Destination
+	Test(ctx context.Context, name string) (*footfallv1.TestDestinationResponse, error)
+	// Permit waits until the limits of a destination allow a call, which must end when permitted
+	// does. release takes the delay that the receiver has requested.
+	Permit(ctx context.Context, name string) (permitted context.Context, release func(time.Duration), err error)
 	Pause(ctx context.Context, name string) error
 	Resume(ctx context.Context, name string) error
 	Replay(ctx context.Context, name string, since time.Time) error
@@ -46,6 +50,7 @@ func (s *Audiences) ListDestinations(ctx context.Context, r *footfallv1.ListDest
 		d.Missing = slices.Clone(missing)
 		for _, name := range d.GetAudiences() {
 			if s.definitions.List() != nil && s.definitions.Get(name) == nil {
+				d.LastErrorTime = nil
 				d.LastError = fmt.Sprintf("there is no audience %s: correct its name in destinations, or save it", name)
 			}
 		}
@@ -74,10 +79,12 @@ func addDestination(d, other *footfallv1.Destination) {
 		d.Suppressed[reason] += n
 	}
 	d.Missing = merge.Missing(d.GetMissing(), other.GetMissing())
-	if d.GetState() == "running" {
+	if d.GetState() == "running" || d.GetState() == "throttled" && other.GetState() == "failing" {
 		d.State = other.GetState()
 	}
-	d.LastError = cmp.Or(d.GetLastError(), other.GetLastError())
+	if at := d.GetLastErrorTime(); d.GetLastError() == "" || at != nil && other.GetLastErrorTime().AsTime().After(at.AsTime()) {
+		d.LastError, d.LastErrorTime = other.GetLastError(), other.GetLastErrorTime()
+	}
 }
 
 // unownedShards returns the shards that this node does not own.
@@ -110,6 +117,23 @@ func (s *Audiences) checkDestination(name string) error {
 		return nil
 	}
 	return status.Error(codes.NotFound, fmt.Sprintf("the configuration of %s has no destination %q: footfall destinations lists them", s.id.Name, abbreviate(name)))
+}
+
+// TestDestination implements the gRPC service.
+func (s *Audiences) TestDestination(ctx context.Context, r *footfallv1.TestDestinationRequest) (*footfallv1.TestDestinationResponse, error) {
+	if err := s.checkDestination(r.GetName()); err != nil {
+		return nil, err
+	}
+	return s.delivery.Test(routing.NewCall(ctx), r.GetName())
+}
+
+// profile returns a customer for the fields of a destination; nil for an unknown ID.
+func (s *Customers) profile(ctx context.Context, id string) (*footfallv1.Customer, error) {
+	c, err := s.GetCustomer(ctx, &footfallv1.GetCustomerRequest{CustomerId: id})
+	if statusOf(err).Code() == codes.NotFound {
+		err = nil
+	}
+	return c, err
 }
 
 // PauseDestination implements the gRPC service.

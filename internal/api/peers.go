@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"footfall/behavior/productstats"
-	"footfall/internal/api/feed"
 	"footfall/internal/api/routing"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
@@ -18,18 +17,18 @@ import (
 // peerService implements NodeService, the gRPC service that only other nodes may call.
 type peerService struct {
 	footfallv1.UnimplementedNodeServiceServer
-	cluster     Cluster
-	admin       *Admin
-	ingest      *Ingest
-	customers   *Customers
-	campaigns   *Campaigns
-	purchases   *purchaseSampler
-	transitions feed.Reader
+	cluster   Cluster
+	admin     *Admin
+	ingest    *Ingest
+	customers *Customers
+	campaigns *Campaigns
+	purchases *purchaseSampler
+	delivery  Delivery
 }
 
 // ReadTransitions implements the gRPC service.
 func (s *peerService) ReadTransitions(ctx context.Context, r *footfallv1.ReadTransitionsRequest) (*footfallv1.ReadTransitionsResponse, error) {
-	return s.transitions.Read(ctx, r)
+	return s.delivery.Read(ctx, r)
 }
 
 // AwaitRelay implements the gRPC service.

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -23,10 +24,15 @@ import (
 // Destination is the configuration of a receiver of transitions.
 type Destination struct {
 	Name string `yaml:"name"`
-	// URL is the address of a webhook, or "rabbitmq".
+	// Tool is the name of a mail tool whose API the calls follow; empty for a webhook or RabbitMQ.
+	// List and Tag are the IDs of the list and of the tag in the tool.
+	Tool string `yaml:"tool,omitempty"`
+	List string `yaml:"list,omitempty"`
+	Tag  string `yaml:"tag,omitempty"`
+	// URL is the address of a webhook or of a tool's API, or "rabbitmq".
 	URL string `yaml:"url"`
 	// Secret signs the calls of a webhook. SecretFile has one secret per line; every secret signs
-	// each call, so that a receiver can rotate its secret.
+	// each call, so that a receiver can rotate its secret. For a tool, it is the API key.
 	Secret     string `yaml:"secret,omitempty"`
 	SecretFile string `yaml:"secret_file,omitempty"`
 	// Insecure allows an unencrypted URL that is not on this machine.
@@ -38,6 +44,14 @@ type Destination struct {
 	Audiences []string `yaml:"audiences,omitempty,flow"`
 	Changes   []string `yaml:"changes,omitempty,flow"`
 	Causes    []string `yaml:"causes,omitempty,flow"`
+	// Fields names the customer's fields to send: email, cart, recommendations, new_products,
+	// consents, or attributes.
+	Fields []string `yaml:"fields,omitempty,flow"`
+	// Batch is the maximum number of transitions in a call.
+	Batch int `yaml:"batch,omitempty"`
+	// Rate, such as 150/min, and Connections limit the calls of the whole cluster.
+	Rate        string `yaml:"rate,omitempty"`
+	Connections int    `yaml:"connections,omitempty"`
 }
 
 // RabbitMQ is the URL of a destination on the broker of the log.
@@ -55,8 +69,19 @@ var (
 	DefaultCauses = []string{"event", "time", "merge", "correction", "erase"}
 )
 
-// maxDestinations bounds the memory and the connections of a node.
-const maxDestinations = 32
+// listCauses are the causes that keep a list complete.
+var listCauses = []string{"event", "time", "rule", "merge", "correction", "import", "erase"}
+
+// These bound the memory and the connections of a node.
+const (
+	maxDestinations = 32
+	maxFields       = 32
+	maxBatchSize    = 1000
+	maxConnections  = 256
+)
+
+// minKey is the length below which a text is no API key.
+const minKey = 8
 
 // ParseDestinations parses a YAML list of destinations. Errors name the field, never a secret.
 func ParseDestinations(text string) ([]Destination, error) {
@@ -65,7 +90,7 @@ func ParseDestinations(text string) ([]Destination, error) {
 	dec.KnownFields(true)
 	if err := dec.Decode(&all); err != nil && !errors.Is(err, io.EOF) {
 		if _, ok := errors.AsType[*yaml.TypeError](err); ok && strings.Contains(err.Error(), "not found in type") {
-			return nil, errors.New("has an unknown field: a destination has name, url, secret, secret_file, insecure, purpose, audiences, changes and causes")
+			return nil, errors.New("has an unknown field: a destination has name, url, secret, secret_file, insecure, purpose, audiences, changes, causes, fields, batch, rate, connections, tool, list and tag")
 		}
 		return nil, errors.New("must be a list of destinations, each with name, url and secret")
 	}
@@ -128,7 +153,7 @@ func Listed(all []Destination, audience string) bool {
 
 var nameForm = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,62}$`)
 
-// validate checks the fields, and sets the default causes.
+// validate checks the fields, and sets their defaults.
 func (d *Destination) validate() error {
 	if !nameForm.MatchString(d.Name) {
 		return fmt.Errorf("name: %q must have 1 to 63 lower-case letters, digits, '_' or '-', and begin with a letter", d.Name)
@@ -146,6 +171,12 @@ func (d *Destination) validate() error {
 	if p := d.Purpose; len(p) > messages.MaxPurpose || p != strings.TrimSpace(p) || strings.ContainsFunc(p, unicode.IsControl) {
 		return fmt.Errorf("purpose: must match the purpose of consent events, such as email: at most %d bytes, without control characters or surrounding spaces", messages.MaxPurpose)
 	}
+	if err := d.validateTool(); err != nil {
+		return err
+	}
+	if err := d.validateCalls(); err != nil {
+		return err
+	}
 	if len(d.Causes) == 0 {
 		d.Causes = DefaultCauses
 	}
@@ -159,15 +190,35 @@ func (d *Destination) validate() error {
 		return err
 	}
 	if (d.Secret == "") == (d.SecretFile == "") {
+		if d.Tool != "" {
+			return fmt.Errorf("secret: set either secret or secret_file to an API key of %s", d.Tool)
+		}
 		return errors.New("secret: set either secret or secret_file; 'echo whsec_$(openssl rand -base64 32)' creates a secret")
 	}
 	if err := redact.CheckPath(d.SecretFile); err != nil {
 		return fmt.Errorf("secret_file: %w, which goes into secret", err)
 	}
 	if d.Secret != "" {
-		return validateSecret(d.Secret)
+		return d.validateSecret(d.Secret)
 	}
 	return nil
+}
+
+// validateCalls checks the fields, the batch size and the limits.
+func (d *Destination) validateCalls() error {
+	d.Batch = cmp.Or(d.Batch, 1)
+	switch {
+	case d.Batch < 1 || d.Batch > maxBatchSize:
+		return fmt.Errorf("batch: must be 1 to %d, not %d", maxBatchSize, d.Batch)
+	case d.Connections < 0 || d.Connections > maxConnections:
+		return fmt.Errorf("connections: must be 1 to %d, not %d", maxConnections, d.Connections)
+	case d.URL == RabbitMQ && (d.Batch > 1 || d.Connections > 0):
+		return errors.New("batch, connections: RabbitMQ gets one message for each transition on the node's connection; remove them")
+	case len(d.Fields) > maxFields || slices.Contains(d.Fields, ""):
+		return fmt.Errorf("fields: must be at most %d of email, cart, recommendations, new_products, consents and the names of attributes", maxFields)
+	}
+	_, _, err := parseRate(d.Rate)
+	return err
 }
 
 func (d *Destination) validateURL() error {
@@ -186,8 +237,14 @@ func isLoopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// validateSecret checks a secret of Standard Webhooks: 24 to 64 random bytes.
-func validateSecret(secret string) error {
+// validateSecret checks a tool's API key, or a secret of Standard Webhooks: 24 to 64 random bytes.
+func (d *Destination) validateSecret(secret string) error {
+	if d.Tool != "" {
+		if len(secret) < minKey || strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r > '~' }) {
+			return fmt.Errorf("secret: must be an API key of %s: at least %d ASCII characters without spaces", d.Tool, minKey)
+		}
+		return nil
+	}
 	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
 	if err != nil || !strings.HasPrefix(secret, "whsec_") || len(key) < 24 || len(key) > 64 {
 		return errors.New("secret: must be whsec_ and 24 to 64 bytes in Base64; 'echo whsec_$(openssl rand -base64 32)' creates one")
@@ -199,7 +256,7 @@ func (d *Destination) kind() string {
 	if d.URL == RabbitMQ {
 		return RabbitMQ
 	}
-	return "webhook"
+	return cmp.Or(d.Tool, "webhook")
 }
 
 // shownURL returns the URL without the parts that may be secret.

@@ -1,5 +1,5 @@
-// Package delivery sends the transitions of customers to destinations, which are webhooks and
-// RabbitMQ, and to live feeds.
+// Package delivery sends the transitions of customers to destinations, which are webhooks, mail
+// tools and RabbitMQ, and to live feeds.
 //
 //	store's log of transitions, one for each shard
 //	   └─► shardLog ─┬─► worker ─► gate ─► webhook       one worker for each owned shard and destination
@@ -13,5 +13,8 @@
 //
 // Right before each call, the worker screens the transition against the customer's current state
 // (screen.go): it suppresses the entries of erased customers, and entries without consent to the
-// destination's purpose.
+// destination's purpose. The customer's fields are read at that time, too (fields.go).
+//
+// A destination with batches joins the transitions of its workers (batch.go). One with limits asks
+// the owner of shard 0 for a permit before each call (limits.go).
 package delivery

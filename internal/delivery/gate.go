@@ -17,6 +17,8 @@ const (
 	maxBackoff = 30 * time.Second
 	// maxRetryAfter caps the delay that a destination may request with Retry-After.
 	maxRetryAfter = time.Hour
+	// maxThrottling is how long a destination may throttle every call before it counts as failing.
+	maxThrottling = 10 * time.Minute
 )
 
 // gate is the concurrency limit and circuit breaker of a destination. During an outage it admits
@@ -36,7 +38,10 @@ type gate struct {
 	until        time.Time // no call begins before this time
 	accepted     uint64
 	lastErr      string
-	refused      bool // the destination has refused a call, and accepted none since
+	lastErrTime  time.Time
+	// throttledSince is when the destination began to throttle every call; zero if it does not.
+	throttledSince time.Time
+	refused        bool // the destination has refused a call, and accepted none since
 }
 
 func newGate(concurrent int, firstBackoff time.Duration, now func() time.Time) *gate {
@@ -111,13 +116,18 @@ func (g *gate) report(err error, retryAfter time.Duration, probing bool) {
 	defer g.mu.Unlock()
 	switch {
 	case err == nil:
-		g.failures, g.refused = 0, false
+		g.failures, g.refused, g.throttledSince = 0, false, time.Time{}
 		g.accepted++
 		return
 	case errors.Is(err, errNoResult):
 		return
 	}
-	g.lastErr = err.Error()
+	g.lastErr, g.lastErrTime = err.Error(), g.now()
+	if !isThrottling(err) {
+		g.throttledSince = time.Time{}
+	} else if g.throttledSince.IsZero() {
+		g.throttledSince = g.now()
+	}
 	if isRefusal(err) {
 		g.failures, g.refused = 0, true
 		return
@@ -142,7 +152,7 @@ func (g *gate) report(err error, retryAfter time.Duration, probing bool) {
 func (g *gate) reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.failures, g.until = 0, time.Time{}
+	g.failures, g.until, g.throttledSince = 0, time.Time{}, time.Time{}
 }
 
 // refusing reports whether the destination has accepted no call since it refused one.
@@ -159,11 +169,26 @@ func (g *gate) acceptedCalls() uint64 {
 	return g.accepted
 }
 
-// failing reports whether the destination is failing, and returns its last error.
-func (g *gate) failing() (failing bool, lastErr string) {
+// The states of a destination.
+const (
+	stateRunning   = "running"
+	statePaused    = "paused"
+	stateThrottled = "throttled"
+	stateFailing   = "failing"
+)
+
+// status returns whether the destination is running, throttled or failing, and its last error.
+func (g *gate) status() (state, lastErr string, at time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.failures >= outageAfter, g.lastErr
+	state = stateRunning
+	if g.failures >= outageAfter {
+		state = stateFailing
+	}
+	if since := g.throttledSince; !since.IsZero() && (g.failures < outageAfter || g.now().Sub(since) < maxThrottling) {
+		state = stateThrottled
+	}
+	return state, g.lastErr, g.lastErrTime
 }
 
 // newBackoff returns an exponential backoff with jitter, so that retries do not come together. Each

@@ -60,7 +60,7 @@ func own(t *testing.T, s store.CheckpointStore, shards int, change func(*Options
 	options := Options{
 		Destinations: destinations, Store: s, Committed: func(shard int) <-chan struct{} { return o.committed[shard] }, Encode: encode,
 		Retention: time.Hour, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Backoff: time.Millisecond,
-		Customers: neverErased{},
+		Customers: neverErased{}, Shards: shards, BatchWait: 20 * time.Millisecond,
 	}
 	if change != nil {
 		change(&options)

@@ -88,19 +88,18 @@ func (s *Service) Destinations() []*footfallv1.Destination {
 	out := make([]*footfallv1.Destination, len(s.destinations))
 	for i, d := range s.destinations {
 		out[i] = &footfallv1.Destination{
-			Name: d.Name, Kind: d.kind(), Url: d.shownURL(), Audiences: d.Audiences, Changes: d.Changes, Causes: d.Causes, State: "running",
-			Purpose: d.Purpose,
+			Name: d.Name, Kind: d.kind(), Url: d.shownURL(), Audiences: d.Audiences, Changes: d.Changes, Causes: d.Causes,
+			Purpose: d.Purpose, Fields: d.Fields, Batch: uint32(d.Batch), Rate: d.Rate, Connections: uint32(d.Connections),
 		}
 		p := s.progress(d)
 		out[i].Waiting, out[i].Delivered, out[i].Failed, out[i].Lost = p.waiting, p.delivered, p.setAside, p.lost
 		out[i].OldestSeconds, out[i].Suppressed = s.age(p), p.suppressed
-		var failing bool
-		failing, out[i].LastError = d.gate.failing()
-		switch {
-		case d.currentState().GetPaused():
-			out[i].State = "paused"
-		case failing:
-			out[i].State = "failing"
+		var failedAt time.Time
+		if out[i].State, out[i].LastError, failedAt = d.gate.status(); !failedAt.IsZero() {
+			out[i].LastErrorTime = timestamppb.New(failedAt)
+		}
+		if d.currentState().GetPaused() {
+			out[i].State = statePaused
 		}
 	}
 	return out

@@ -31,9 +31,13 @@ const (
 	erased suppression = "erased"
 	// merged: the consent now belongs to another ID of the person, which has entries of its own.
 	merged suppression = "merged"
+	// noAddress: the customer has no e-mail address, which a mail tool needs.
+	noAddress suppression = "no_address"
+	// ignored: the mail tool does not know the address, or has it in the list already.
+	ignored suppression = "ignored"
 )
 
-var suppressions = []suppression{noConsent, erased, merged, campaignEnded, frequencyCap}
+var suppressions = []suppression{noConsent, erased, merged, noAddress, ignored, campaignEnded, frequencyCap}
 
 func (s suppression) Error() string { return "the entry is suppressed: " + string(s) }
 
@@ -159,9 +163,12 @@ func (w *worker) suppress(t *footfallv1.Transition, reason suppression) {
 	defer w.mu.Unlock()
 	p := w.position
 	delete(w.pending, t.GetSequence())
+	if w.written = false; !isEntry(t) { // an exit that a mail tool cannot use
+		return
+	}
 	w.countSuppressed(reason)
 	maybeSent := t.GetSequence() <= p.GetMaybeSent() || t.GetCause() == audiences.Resync.String()
-	if reason != erased && t.GetCampaign() == "" && !maybeSent && len(p.GetSuppressed()) < maxSuppressed {
+	if (reason == noConsent || reason == merged) && t.GetCampaign() == "" && !maybeSent && len(p.GetSuppressed()) < maxSuppressed {
 		p.Suppressed = append(p.Suppressed, &footfallv1.SuppressedEntry{Sequence: t.GetSequence(), Membership: membershipOf(t)})
 	}
 }

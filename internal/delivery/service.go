@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,17 +35,30 @@ const (
 	finalWriteTimeout = 2 * time.Second
 	// defaultBackoff is the first backoff before a failed call is retried.
 	defaultBackoff = 500 * time.Millisecond
+	// defaultBatchWait is how long a transition waits for a batch to fill up.
+	defaultBatchWait = time.Second
+	// pendingBatches is the number of batches that the workers of all shards may have read ahead.
+	pendingBatches = 4
 	// maxFailures is the number of failed attempts after which a call is set aside.
 	maxFailures = 10
-	// webhookCalls and brokerCalls bound the concurrent calls of a node to one destination.
+	// webhookCalls and brokerCalls bound the concurrent calls of a node to one destination
+	// without a limit on connections.
 	webhookCalls, brokerCalls = 32, 256
 )
 
-// Options configure a [Service]. All fields but Broker, Health and Backoff are required.
+// Options configure a [Service]. All fields but Permit, Broker, Health, Backoff and BatchWait are
+// required.
 type Options struct {
 	Destinations []Destination
 	Store        Store
+	Shards       int
 	Customers    Customers
+	// Profile returns a customer as the API shows it; nil if there is none. It and Recommend follow
+	// merged IDs to other nodes.
+	Profile   func(ctx context.Context, customerID string) (*footfallv1.Customer, error)
+	Recommend func(context.Context, *footfallv1.RecommendRequest) (*footfallv1.Recommendations, error)
+	// Permit calls [Service.Permit] at the owner of [LimitsShard]; nil for a single node.
+	Permit PermitFunc
 	// Committed returns a channel that receives a value after a shard has committed transitions. It
 	// has one reader: this service.
 	Committed func(shard int) <-chan struct{}
@@ -61,6 +75,8 @@ type Options struct {
 	Health *health.Monitor
 	// Backoff is the first backoff before a failed call is retried; 0 is 500 ms.
 	Backoff time.Duration
+	// BatchWait is how long a transition waits for a batch to fill up; 0 is one second.
+	BatchWait time.Duration
 }
 
 // Service delivers the transitions of the shards that this node owns.
@@ -82,6 +98,8 @@ type Service struct {
 
 // term is one period in which this node owns a shard.
 type term struct {
+	// ctx ends with the term.
+	ctx   context.Context
 	shard int
 	epoch uint64
 	log   *shardLog
@@ -98,9 +116,7 @@ func (t *term) all() []*worker {
 
 // New returns a service. It fails if the configuration of a destination cannot work.
 func New(o Options) (*Service, error) {
-	if o.Backoff == 0 {
-		o.Backoff = defaultBackoff
-	}
+	o.Backoff, o.BatchWait = cmp.Or(o.Backoff, defaultBackoff), cmp.Or(o.BatchWait, defaultBatchWait)
 	s := &Service{o: o, terms: map[int]*term{}, grown: make(chan struct{}), statesRead: make(chan struct{}), writing: make(chan struct{}, 1)}
 	s.metrics = newMetrics(s, o.Registry)
 	for i := range o.Destinations {
@@ -115,7 +131,17 @@ func New(o Options) (*Service, error) {
 }
 
 func (s *Service) open(c *Destination) (*destination, error) {
-	d := &destination{Destination: c, customers: s.o.Customers, metrics: s.metrics, state: &footfallv1.DestinationState{}}
+	d := &destination{
+		Destination: c, customers: s.o.Customers, metrics: s.metrics, state: &footfallv1.DestinationState{},
+		limiter: newLimiter(c), requestPermit: s.o.Permit, profile: s.o.Profile, recommend: s.o.Recommend,
+		maxPending: max(defaultPending, pendingBatches*c.Batch/s.o.Shards),
+	}
+	if s.o.Permit == nil {
+		d.requestPermit = s.Permit
+	}
+	if c.Batch > 1 {
+		d.batcher = newBatcher(d, s.o.BatchWait)
+	}
 	s.metrics.init(c.Name)
 	if c.URL == RabbitMQ {
 		if s.o.Broker == nil {
@@ -124,8 +150,10 @@ func (s *Service) open(c *Destination) (*destination, error) {
 		d.gate, d.target = newGate(brokerCalls, s.o.Backoff, s.o.Now), &queue{s.o.Broker, s.o.Encode}
 		return d, nil
 	}
-	hook, err := newWebhook(c, webhookCalls, s.o.Encode, s.o.Now)
-	d.gate, d.target = newGate(webhookCalls, s.o.Backoff, s.o.Now), hook
+	// The idle connections of several nodes would exceed the cluster's limit.
+	calls, keepAlive := cmp.Or(c.Connections, webhookCalls), c.Connections == 0 || s.o.Permit == nil
+	hook, err := newWebhook(c, calls, keepAlive, s.o.Encode, s.o.Now)
+	d.gate, d.target = newGate(calls, s.o.Backoff, s.o.Now), hook
 	return d, err
 }
 
@@ -136,7 +164,7 @@ func (s *Service) Deliver(ctx context.Context, shard int, epoch uint64) {
 	if err != nil {
 		return // the term has ended
 	}
-	t := &term{shard: shard, epoch: epoch, log: newShardLog(s.o.Store, shard, epoch, resync)}
+	t := &term{ctx: ctx, shard: shard, epoch: epoch, log: newShardLog(s.o.Store, shard, epoch, resync)}
 	s.mu.Lock()
 	s.terms[shard] = t
 	s.mu.Unlock()
@@ -304,8 +332,8 @@ func (d *destination) deliveryError(terms []*term) error {
 	if d.currentState().GetPaused() {
 		return nil
 	}
-	failing, lastErr := d.gate.failing()
-	refusing := d.gate.refusing()
+	state, lastErr, _ := d.gate.status()
+	failing, refusing := state == stateFailing, d.gate.refusing()
 	for _, t := range terms {
 		for _, w := range t.all() {
 			if w.d != d {

@@ -21,6 +21,15 @@ type destination struct {
 	campaigns Campaigns
 	gate      *gate
 	metrics   *metrics
+	// batcher is nil without batches, and limiter without limits.
+	batcher *batcher
+	limiter *limiter
+	// maxPending bounds the transitions that each worker has read and not delivered.
+	maxPending int
+
+	requestPermit PermitFunc
+	profile       func(ctx context.Context, customerID string) (*footfallv1.Customer, error)
+	recommend     func(context.Context, *footfallv1.RecommendRequest) (*footfallv1.Recommendations, error)
 
 	mu    sync.Mutex
 	state *footfallv1.DestinationState
@@ -81,6 +90,9 @@ func (s *Service) applyState(d *destination, state *footfallv1.DestinationState)
 		return
 	}
 	d.gate.reset() // an operator who resumes a destination has repaired it
+	if d.limiter != nil {
+		d.limiter.reset()
+	}
 	for _, w := range s.workers(d) {
 		w.requestRestart()
 	}

@@ -58,9 +58,9 @@ func TestHostileReceivers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := &Destination{Name: "crm", URL: test.url + "/hidden?token=hidden", Secret: testSecret}
-			w, err := newWebhook(d, 1, encode, time.Now)
+			w, err := newWebhook(d, 1, true, encode, time.Now)
 			require.NoError(t, err)
-			_, err = w.send(t.Context(), transition("ann", 0))
+			_, err = w.send(t.Context(), []message{{Transition: transition("ann", 0)}})
 			require.ErrorContains(t, err, test.reason)
 			require.NotContains(t, err.Error(), "hidden")
 			require.NotContains(t, err.Error(), "\x1b")

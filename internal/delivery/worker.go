@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// maxPending bounds the transitions that a worker has read and not delivered.
-	maxPending = 64
+	// defaultPending bounds the transitions that a worker has read and not delivered, unless its
+	// batches need more.
+	defaultPending = 64
 	// maxSetAside bounds the set-aside calls of a shard. Beyond it, a refused call is retried and
 	// blocks the queue.
 	maxSetAside = 100
@@ -120,7 +121,7 @@ func (w *worker) session(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	slots := make(chan struct{}, maxPending)
+	slots := make(chan struct{}, w.d.maxPending)
 	for _, t := range waiting {
 		if state.GetPaused() {
 			break
@@ -131,7 +132,7 @@ func (w *worker) session(ctx context.Context) error {
 	}
 	for {
 		grown, end := w.log.nextCommit(), w.log.known.Load()
-		found, err := w.log.read(ctx, w.through(), maxPending)
+		found, err := w.log.read(ctx, w.through(), w.d.maxPending)
 		if err != nil {
 			return err
 		}
@@ -181,7 +182,7 @@ func (w *worker) beginSession(ctx context.Context, state *footfallv1.Destination
 	w.mu.Unlock()
 	var waiting []*footfallv1.Transition
 	for len(sequences) > 0 {
-		found, err := w.log.read(ctx, sequences[0]-1, maxPending)
+		found, err := w.log.read(ctx, sequences[0]-1, w.d.maxPending)
 		if err != nil {
 			return nil, err
 		}

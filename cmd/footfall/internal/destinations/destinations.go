@@ -25,10 +25,11 @@ import (
 func NewCommand(app *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "destinations",
-		Short: "List, pause and replay the destinations of audience transitions",
+		Short: "List, test, pause and replay the destinations of audience transitions",
 		Long: `List the destinations that are notified when a customer enters or leaves an audience, with the
 backlog of each. The configuration key 'destinations' defines them.`,
 		Example: `  footfall destinations
+  footfall destinations test crm
   footfall destinations pause crm
   footfall destinations resume crm
   footfall destinations replay crm --since 2h
@@ -58,7 +59,7 @@ backlog of each. The configuration key 'destinations' defines them.`,
 		change("resume", "Resume delivery to a paused destination", func(ctx context.Context, c *client.Client, name string) (*footfallv1.Destination, error) {
 			return c.ResumeDestination(ctx, &footfallv1.ResumeDestinationRequest{Name: name})
 		}),
-		newReplayCommand(app), newFailedCommand(app), newRetryCommand(app),
+		newTestCommand(app), newReplayCommand(app), newFailedCommand(app), newRetryCommand(app),
 	)
 	return cmd
 }
@@ -130,6 +131,38 @@ func printMissing(app *cli.App, shards int) error {
 		return nil
 	}
 	_, err := fmt.Fprintf(app.Out, "No data from %s; 'footfall cluster shards' shows their state.\n", format.Plural(shards, "shard"))
+	return err
+}
+
+func newTestCommand(app *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "test NAME",
+		Short: "Make one call about an invented customer",
+		Long: `Make one call about an invented customer, and print its body. A webhook gets the type 'test'. A mail
+tool gets an exit, which adds nobody to a list. The command fails unless the call is accepted.`,
+		Example: "  footfall destinations test crm",
+		Args:    cli.ExactArgs("NAME"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return runTest(cmd.Context(), app, args[0]) },
+	}
+}
+
+func runTest(ctx context.Context, app *cli.App, name string) error {
+	c, err := app.Dial()
+	if err != nil {
+		return err
+	}
+	r, err := c.TestDestination(ctx, &footfallv1.TestDestinationRequest{Name: name})
+	switch {
+	case err != nil:
+		return err
+	case app.Output == "json":
+		err = app.PrintJSON(r)
+	case r.GetAccepted():
+		_, err = fmt.Fprintf(app.Out, "%s accepted this call in %.0f ms:\n%s\n", name, r.GetSeconds()*1000, r.GetBody())
+	}
+	if err == nil && !r.GetAccepted() {
+		return fmt.Errorf("%s did not accept the call: %s", name, format.Printable(r.GetError()))
+	}
 	return err
 }
 
