@@ -163,7 +163,8 @@ func (w *worker) suppress(t *footfallv1.Transition, reason suppression) {
 	defer w.mu.Unlock()
 	p := w.position
 	delete(w.pending, t.GetSequence())
-	if w.written = false; !isEntry(t) { // an exit that a mail tool cannot use
+	w.written = false
+	if !isEntry(t) { // an exit that a mail tool cannot use
 		return
 	}
 	w.countSuppressed(reason)

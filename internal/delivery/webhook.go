@@ -171,7 +171,7 @@ func (w *webhook) format(batch []message) (address string, body []byte, err erro
 	return w.d.URL, body, err
 }
 
-// callID returns the ID of a call: that of its only transition, or a digest of all. A retry may
+// callID returns the ID of a call: the ID of its only transition, or a digest of all. A retry may
 // group transitions differently, so receivers skip duplicates by the transitions' own IDs.
 func callID(batch []message) string {
 	if len(batch) == 1 {
