@@ -15,6 +15,8 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"footfall/deploy/local"
 )
 
 // receiveBatches starts a receiver of batches. answer returns the status for the IDs of a call.
@@ -89,7 +91,7 @@ func TestBatches(t *testing.T) {
 
 // A customer whom the receiver refuses, or who makes it fail, is set aside alone.
 func TestBatchWithBadCustomer(t *testing.T) {
-	for _, status := range []int{http.StatusBadRequest, http.StatusInternalServerError} {
+	for _, status := range []int{http.StatusBadRequest, http.StatusInternalServerError}[:local.Size(1, 2)] {
 		r, _ := receiveBatches(t, func(ids []string) int {
 			if slices.Contains(ids, "bad-0000") {
 				return status

@@ -13,6 +13,7 @@ import (
 
 	"footfall/actors"
 	"footfall/actors/audiences"
+	"footfall/actors/audiences/expression"
 	"footfall/messages/footfallv1"
 )
 
@@ -69,7 +70,7 @@ func (d *destination) readFields(ctx context.Context, t *footfallv1.Transition) 
 	}
 	m.fields = map[string]any{}
 	if wantsAddress {
-		m.address = addressOf(c.GetAttributes()[emailField], append([]string{t.GetCustomerId(), c.GetCustomerId()}, c.GetAlsoKnownAs()...))
+		m.address = addressOf(c.GetAttributes()[emailField], append([]string{t.GetCustomerId(), c.GetCustomerId(), t.GetRecordId()}, c.GetAlsoKnownAs()...))
 	}
 	for _, name := range d.Fields {
 		if name != emailField && !isEntry(t) {
@@ -136,14 +137,14 @@ func consentsOf(c *footfallv1.Customer) map[string]bool {
 	return out
 }
 
-// addressOf returns the attribute email, or else the first ID that is an e-mail address.
+// addressOf returns a customer's e-mail address in lower case; "" if it is missing or malformed,
+// because mail tools refuse a whole batch for one such address.
 func addressOf(attribute string, ids []string) string {
-	for _, text := range append([]string{strings.TrimSpace(attribute)}, ids...) {
-		if text != "" && addressForm.FindString(text) == text {
-			return strings.ToLower(text)
-		}
+	address := strings.ToLower(strings.TrimSpace(expression.Email(attribute, ids)))
+	if addressForm.FindString(address) != address {
+		return ""
 	}
-	return ""
+	return address
 }
 
 // complete adds the screened transition to a message. It returns a [suppression] if a mail tool

@@ -46,7 +46,7 @@ func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 		}, label),
 		suppressed: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_destination_suppressed_entries_total",
-			Help: "Entries that were not sent to a destination, by reason: no_consent, erased, merged, no_address or ignored.",
+			Help: "Entries that were not sent to a destination, by reason, such as no_consent, erased or no_address.",
 		}, []string{"destination", "reason"}),
 		lost: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "footfall_destination_lost_transitions_total",

@@ -42,13 +42,18 @@ var listTexts = map[string]func(*Facts) string{
 
 const lastPurchaseColumn = "last_purchase"
 
-// emailOf returns the attribute email, or else an ID of the customer that is an e-mail address.
 func emailOf(f *Facts) string {
-	if address := f.source.Record.Attribute("email"); address != "" {
-		return address
-	}
 	visible, record := f.IDs()
-	for _, id := range append([]string{visible, record}, f.source.Record.Aliases()...) {
+	return Email(f.source.Record.Attribute("email"), append([]string{visible, record}, f.source.Record.Aliases()...))
+}
+
+// Email returns a customer's e-mail address: the attribute email, or else the first ID that is an
+// address. It returns "" if there is none.
+func Email(attribute string, ids []string) string {
+	if attribute != "" {
+		return attribute
+	}
+	for _, id := range ids {
 		if strings.Contains(id, "@") && !strings.HasPrefix(id, messages.GuestPrefix) {
 			return id
 		}

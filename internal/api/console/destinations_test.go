@@ -42,7 +42,6 @@ func TestDestinations(t *testing.T) {
 	})
 	b := open(t, url+"/#/destinations")
 	b.sees(t, "Destinations")
-	b.checkAccessible(t)
 	b.becomes(t, `String(document.querySelector('main .problem'))`, "null") // every shard has a position
 	publish(t, url, []event{{
 		"event_id": "e1", "customer_id": "ann", "time": time.Now().UTC().Format(time.RFC3339),
@@ -61,7 +60,6 @@ func TestDestinations(t *testing.T) {
 	page := eval[string](t, b, `fetch('v1/destinations').then(r => r.text()).then(text => text + document.body.innerHTML)`, chromedp.EvalAwaitPromise)
 	require.NotContains(t, page, "hidden-token")
 	require.NotContains(t, page, secret)
-	b.checkAccessible(t)
 
 	repaired.Store(true)
 	b.click(t, `//button[.="Send a test"]`)

@@ -41,7 +41,7 @@ func startShop(t *testing.T) string {
 }
 
 // startNode starts an empty node, and returns its address.
-func startNode(t *testing.T, tokensFile string) string {
+func startNode(t *testing.T, tokensFile string, changes ...func(*config.Config)) string {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	c, err := config.Load(config.Sources{})
@@ -49,6 +49,9 @@ func startNode(t *testing.T, tokensFile string) string {
 	c.HTTPListen, c.GRPCListen = "127.0.0.1:0", "127.0.0.1:0"
 	c.Roles = config.Roles{config.RoleShards}
 	c.Shards, c.Currency, c.TokensFile = 16, "EUR", tokensFile
+	for _, change := range changes {
+		change(c)
+	}
 	n, err := node.New(node.Options{Config: c, SQL: duckdb.Engine{}, Version: "test", Registry: prometheus.NewRegistry(), Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	ctx, stop := context.WithCancel(context.Background()) //nolint:usetesting // the node is stopped by the cleanup
