@@ -230,6 +230,11 @@ fuzz: setup
 oip-client: setup
 	@tools/scripts/python-tools.sh oip-client
 
+# Installs tea-tasting, with which a slow test compares the report lift.
+.PHONY: tea-tasting
+tea-tasting: setup
+	@tools/scripts/python-tools.sh tea-tasting
+
 # Installs the Python client with pip into an environment without TensorFlow, for its slow tests.
 .PHONY: python-client
 python-client: setup

@@ -63,9 +63,18 @@ func (n *Node) openReports(engine reports.Engine, reg prometheus.Registerer) (ap
 		Catalogue:     n.host.Catalogue,
 		Shop:          n.host.Shop,
 		RankerQuality: n.ranking.Quality,
+		Campaigns:     n.currentCampaigns,
 		CheckRule:     func(ctx context.Context, where string) ([]string, error) { return n.api.CheckRule(ctx, where) },
 		Select:        n.selectForReport,
 	}), nil
+}
+
+// currentCampaigns returns all campaigns, also one that another node has just started.
+func (n *Node) currentCampaigns(ctx context.Context) ([]*footfallv1.Campaign, error) {
+	if err := n.campaigns.Sync(ctx); err != nil {
+		return nil, err
+	}
+	return n.campaigns.List(), nil
 }
 
 // selectForReport calls each with the customers of a shard that match an expression.

@@ -26,3 +26,5 @@ printf 'export FOOTFALL_PYTHON=%q\n' "$root/.venv/bin/python"
 [ ! -e "$root/.tools/trackers/ready" ] || printf 'export FOOTFALL_TRACKERS_PYTHON=%q\n' "$root/.tools/trackers/bin/python"
 # The same for PySpark and `make spark`.
 [ ! -e "$root/.tools/spark/ready" ] || printf 'export FOOTFALL_SPARK_PYTHON=%q\n' "$root/.tools/spark/bin/python"
+# The same for tea-tasting and `make tea-tasting`.
+[ ! -e "$root/.tools/tea-tasting/ready" ] || printf 'export FOOTFALL_TEA_PYTHON=%q\n' "$root/.tools/tea-tasting/bin/python"

@@ -33,6 +33,7 @@ compile requirements-gpu.in requirements-gpu.txt requirements.txt
 compile requirements-oip.in requirements-oip.txt
 compile requirements-trackers.in requirements-trackers.txt
 compile requirements-client.in requirements-client.txt requirements.txt
+compile requirements-tea.in requirements-tea.txt requirements.txt
 compile requirements-spark.in requirements-spark.txt
 # Its environment also sees the packages of requirements.txt, so they are left out.
 mapfile -t shared < <(sed -n '/;/d; s/^\([A-Za-z0-9._-]*\)==.*/--no-emit-package=\1/p' requirements.txt)

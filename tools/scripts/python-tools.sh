@@ -3,6 +3,7 @@
 #
 #	tools/scripts/python-tools.sh oip-client    Triton's client of the Open Inference Protocol
 #	tools/scripts/python-tools.sh trackers      SDKs of trackers, which make tracker-sdks installs
+#	tools/scripts/python-tools.sh tea-tasting   the library with which a test compares the report lift
 #	tools/scripts/python-tools.sh spark         PySpark, which needs Java, too
 #	tools/scripts/python-tools.sh client        the Python client, its dependencies, mypy and pytest
 #	tools/scripts/python-tools.sh lab           JupyterLab, Matplotlib, MLflow and DVC; it also sees the packages of .venv and of the checkout
@@ -15,12 +16,13 @@ name=${1-}
 case $name in
 oip-client) title="a client of the Open Inference Protocol (60 MB" lock=training/requirements-oip.txt build=() ;;
 trackers) title="SDKs of trackers for Python (20 MB" lock=training/requirements-trackers.txt build=() ;;
+tea-tasting) title="tea-tasting (350 MB" lock=training/requirements-tea.txt build=() ;;
 client) title="the dependencies of the Python client (150 MB" lock=training/requirements-client.txt build=() ;;
 # There is no wheel of PySpark.
 spark) title="PySpark (450 MB" lock=training/requirements-spark.txt build=(--no-binary=pyspark) ;;
 # There is no wheel of antlr4-python3-runtime.
 lab) title="JupyterLab, Matplotlib, MLflow and DVC (500 MB" lock=training/requirements-lab.txt build=(--no-binary=antlr4-python3-runtime) ;;
-*) die "tools/scripts/python-tools.sh: ${name:-no name} is unknown: use oip-client, trackers, client, spark or lab" ;;
+*) die "tools/scripts/python-tools.sh: ${name:-no name} is unknown: use oip-client, trackers, client, tea-tasting, spark or lab" ;;
 esac
 dir=.tools/$name
 

@@ -56,7 +56,8 @@ run_suite() {
 	bench) tools/scripts/conda.sh seaweedfs && go_test $(column 2 bench) ;;
 	retraining) go_test -run TestModelsFollowCustomers ./cmd/footfall-node ;;
 	training) make lab test-python ;;
-	commands | warehouse) make spark && go_test $(column 2 "$1") ;;
+	commands) make spark && go_test $(column 2 commands) ;;
+	warehouse) make spark tea-tasting && go_test $(column 2 warehouse) ;;
 	trackers) make tracker-sdks-all && go_test $(column 2 trackers) ;;
 	docs) tools/scripts/servers.sh maven && go_test -skip TestGameDay $(column 2 docs) ;;
 	gameday) go_test -run TestGameDay ./docs ;;

@@ -55,6 +55,8 @@ type Options struct {
 	Shop func() *value.Shop
 	// RankerQuality, which may be nil, returns the latest measurements of the ranker.
 	RankerQuality func(context.Context) ([]recommend.RankerQuality, error)
+	// Campaigns, which may be nil, returns the definitions of all campaigns.
+	Campaigns func(context.Context) ([]*footfallv1.Campaign, error)
 	// CheckRule validates an expression as lists do, and returns its warnings.
 	CheckRule func(ctx context.Context, where string) (warnings []string, err error)
 	// Select calls each with the customers of a shard that a list would have; where may be nil. It
@@ -143,6 +145,9 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 		return nil, err
 	}
 	defer c.close()
+	if err := c.setVariable(ctx, "stale_since", "TIMESTAMPTZ", staleSince(parts)); err != nil {
+		return nil, err
+	}
 	c.plan = &plan{script: report.shared}
 	if err := c.setParameters(ctx, report.Parameters, values, c.evaluateDefault); err != nil {
 		return nil, err
@@ -156,6 +161,18 @@ func (r *Reports) Make(ctx context.Context, request *footfallv1.GetReportRequest
 		c.out.Notes = append(c.out.Notes, "The warehouse lacks a part of the history, so orders and customers may be missing.")
 	}
 	return c.out, c.run(ctx)
+}
+
+// staleSince returns the earliest time from which a stale part lacks events, in RFC 3339; "" if no
+// part is stale. A part that does not know the time lacks them since 1970.
+func staleSince(parts []*footfallv1.ReportPart) (since string) {
+	for _, part := range parts {
+		until := part.GetCompleteUntil().AsTime().Format(time.RFC3339)
+		if part.GetStale() && (since == "" || until < since) {
+			since = until
+		}
+	}
+	return since
 }
 
 // call makes one report on the node that was called.
@@ -241,10 +258,14 @@ func (c *call) define(ctx context.Context, d *definition) (err error) {
 	case stored, selected: // only the owners have these rows; a subquery may have the same name
 		return nil
 	case provided:
-		if d.name == rankerTable {
+		switch d.name {
+		case rankerTable:
 			return c.defineRanker(ctx)
+		case campaignsTable:
+			return c.defineCampaigns(ctx)
+		default:
+			return c.products.define(ctx, c.session, c.o.Catalogue())
 		}
-		return c.products.define(ctx, c.session, c.o.Catalogue())
 	case gathered:
 		return c.gatherTable(ctx, d)
 	case inline:

@@ -64,6 +64,7 @@ func warehouseScript() script {
 	}
 	s[productsTable] = &definition{name: productsTable, kind: provided}
 	s[rankerTable] = &definition{name: rankerTable, kind: provided}
+	s[campaignsTable] = &definition{name: campaignsTable, kind: provided}
 	s[selectionTable] = &definition{name: selectionTable, kind: selected}
 	if err := s.add(warehouse.ValidViews); err != nil {
 		panic(err) // the text is part of the program

@@ -239,8 +239,6 @@ FROM row_keys HAVING count(*) > 25000
 
 -- The notes.
 
-CREATE MACRO money_text(amount) AS format('{:,.2f}', cents(amount)) || ' ' || $currency;
-CREATE MACRO count_text(n, noun) AS format('{:,} ', CAST(n AS BIGINT)) || noun || CASE WHEN n = 1 THEN '' ELSE 's' END;
 CREATE MACRO period_text(first, last) AS first || CASE WHEN last > first THEN ' to ' || last ELSE '' END;
 
 CREATE VIEW totals AS

@@ -8,6 +8,11 @@ CREATE VIEW customer_lines AS SELECT * FROM valid_order_lines WHERE is_customer(
 -- An amount that was calculated, rounded to cents. NULL after a division by zero.
 CREATE MACRO cents(amount) AS CASE WHEN isfinite(CAST(amount AS DOUBLE)) THEN CAST(amount AS DECIMAL(18, 2)) END;
 
+-- Numbers in sentences.
+CREATE MACRO money_text(amount) AS format('{:,.2f}', cents(amount)) || ' ' || $currency;
+CREATE MACRO count_text(n, noun) AS format('{:,} ', CAST(n AS BIGINT)) || noun || CASE WHEN n = 1 THEN '' ELSE 's' END;
+CREATE MACRO percent_text(share) AS replace(printf(CASE WHEN abs(share) < 0.1 THEN '%.1f%%' ELSE '%.0f%%' END, 100e0 * share), '.0%', '%');
+
 -- The first day of a day's week or month.
 CREATE MACRO start_of(unit, day) AS CAST(date_trunc(unit, day) AS DATE);
 
