@@ -16,11 +16,15 @@ func TestKindName(t *testing.T) {
 		require.Equal(t, string(kind.Name()), KindName(ev))
 		seen[KindName(ev)] = true
 	}
-	// goodEvents has every kind of the protobuf, and the validator's text names it.
+	assigned := &pb.Event{Kind: &pb.Event_CampaignAssigned{}}
+	seen[KindName(assigned)] = true
+	// goodEvents has every kind that publishers may send, and the validator's text names it.
 	fields := (&pb.Event{}).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
 	require.Len(t, seen, fields.Len())
 	for i := range fields.Len() {
-		require.Contains(t, kindNames, string(fields.Get(i).Name()))
+		if name := string(fields.Get(i).Name()); name != KindName(assigned) {
+			require.Contains(t, kindNames, name)
+		}
 	}
 	require.Empty(t, KindName(&pb.Event{}))
 }

@@ -82,7 +82,7 @@ func count(all map[string]*footfallv1.CampaignCounts, rec behavior.Record) {
 		case group == behavior.HeldOut:
 			c.HeldOut++
 		case group == behavior.Treated:
-			if c.Treated++; rec.Received(a.Campaign) {
+			if c.Treated++; hasReceived(rec, a.Campaign) {
 				c.Received++
 			}
 		default:

@@ -114,7 +114,7 @@ type definitions struct {
 	// version changes with every document.
 	version string
 	byName  map[string]campaign
-	// all has the oldest first, which therefore wins under the frequency cap.
+	// all has the oldest first.
 	all   []campaign
 	limit *footfallv1.FrequencyCap
 }
