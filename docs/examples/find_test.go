@@ -48,10 +48,9 @@ var (
 	ruleField    = regexp.MustCompile(`(?m)^[ -]*(?:where|stay): +(.+)$|"(?:where|stay)": ?"([^"]+)"`)
 	condition    = regexp.MustCompile(` (?:[<>]=?|[=!]=|in) |\.(?:startsWith|endsWith|contains)\(|^!?consent\("[a-z]`)
 	firstName    = regexp.MustCompile(`^[!("]*(\w+)`)
-	jsExample    = regexp.MustCompile(`\['[A-Z][^']*', '([^']* [<>=]+ [^']*)'\]`)
 )
 
-// findExamples collects the examples of the README, all pages of docs, and the console's presets.
+// findExamples collects the examples of the README and all pages of docs.
 func findExamples(t *testing.T, today int32) *examples {
 	t.Helper()
 	root := os.DirFS(local.Checkout(t))
@@ -68,12 +67,6 @@ func findExamples(t *testing.T, today int32) *examples {
 		text, err := fs.ReadFile(root, page)
 		require.NoError(t, err)
 		e.addPage(t, page, date.ReplaceAllStringFunc(string(text), func(s string) string { return behavior.FormatDate(parseDate(t, s) + shift) }))
-	}
-	const presets = "internal/api/console/page/customers.js"
-	text, err := fs.ReadFile(root, presets)
-	require.NoError(t, err)
-	for _, m := range jsExample.FindAllStringSubmatch(string(text), -1) {
-		e.addExpression(presets, m[1])
 	}
 	// These limits notice a pattern that no longer matches.
 	require.GreaterOrEqual(t, len(e.expressions), 20)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -124,10 +125,10 @@ func (s *Products) ListProducts(ctx context.Context, r *footfallv1.ListProductsR
 		c.From(first)(add)
 		return out, nil
 	}
-	search := strings.ToLower(r.GetSearch())
-	matches := func(text string) bool { return strings.Contains(strings.ToLower(text), search) }
+	words := strings.Fields(strings.ToLower(r.GetSearch()))
 	for p := range c.All() {
-		if matches(p.Name) || matches(p.ID) || matches(p.Category) || matches(p.Brand) {
+		text := strings.ToLower(p.Name + " " + p.ID + " " + p.Category + " " + p.Brand)
+		if !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) }) {
 			if out.Total++; p.ID >= first && out.GetNextPage() == "" {
 				add(p)
 			}

@@ -370,7 +370,7 @@ func (r *shopRun) runImport(ctx context.Context) (used counters, err error) {
 	return used, nil
 }
 
-// measureLists counts customers by two expressions, and saves and deletes an audience. Its targets
+// measureLists counts customers by several rules, and saves and deletes an audience. Its targets
 // are for a million customers.
 func measureLists(ctx context.Context, r *shopRun) error {
 	if r.legacy {
@@ -378,11 +378,14 @@ func measureLists(ctx context.Context, r *shopRun) error {
 	}
 	r.beginGroup("over all customers")
 	const byProduct = `orders.product("p1").count() > 0 && orders.product("p2").count() == 0`
+	// No condition of this rule lets the node skip a customer's orders.
+	const fromMenus = `(orders.department("d1").within(days(365)).count() > 0 || orders.store("s1").count() > 0) && ` +
+		`orders.within(days(365)).spend() >= 100 && return_probability < 0.5 && !("overdue" in audiences)`
 	scale, node := max(1, float64(r.customers)/1e6), r.nodes[0]
 	for _, c := range []struct {
 		name, where string
 		seconds     float64
-	}{{"a count by spend", "spend_84 > 20 && since(purchase) < days(60)", 1}, {"a count by product", byProduct, 5}} {
+	}{{"a count by spend", "spend_84 > 20 && since(purchase) < days(60)", 1}, {"a count by product", byProduct, 5}, {"the builder's count", fromMenus, 5}} {
 		began := time.Now()
 		if _, err := node.TestAudience(ctx, &footfallv1.TestAudienceRequest{Where: c.where}); err != nil {
 			return err

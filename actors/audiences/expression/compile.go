@@ -118,7 +118,8 @@ var celParser = sync.OnceValues(func() (*parser.Parser, error) {
 		parser.MaxRecursionDepth(100), parser.ErrorReportingLimit(1))
 })
 
-func compile(source string, models []string) (*compiler, error) {
+// parse returns the syntax tree of an expression, or an *Error.
+func parse(source string) (*ast.AST, error) {
 	if strings.TrimSpace(source) == "" {
 		return nil, &Error{1, 1, "the expression is empty"}
 	}
@@ -132,6 +133,14 @@ func compile(source string, models []string) (*compiler, error) {
 	parsed, errs := p.Parse(common.NewTextSource(source))
 	if all := errs.GetErrors(); len(all) > 0 {
 		return nil, syntaxError(source, all[0])
+	}
+	return parsed, nil
+}
+
+func compile(source string, models []string) (*compiler, error) {
+	parsed, err := parse(source)
+	if err != nil {
+		return nil, err
 	}
 	c := &compiler{Expression: Expression{text: source}, info: parsed.SourceInfo(), models: models}
 	if c.root, err = c.build(parsed.Expr()); err != nil {

@@ -79,6 +79,7 @@ func TestConsole(t *testing.T) {
 
 	// A new audience: the editor marks the position of an error, and counts when it is corrected.
 	b.visit(t, "#/audiences/new-audience")
+	b.click(t, `//summary[.="Rule as text"]`)
 	b.do(t, chromedp.SendKeys("input[name=title]", "Wine lovers, 2nd try"), chromedp.SendKeys("textarea[name=where]", "purchases > 3 && spent_84 > 100"))
 	b.becomes(t, `document.querySelector('.editor mark')?.textContent`, "spent_84")
 	b.do(t, chromedp.SetValue("textarea[name=where]", ""), chromedp.SendKeys("textarea[name=where]", "purchases > 3 && spend_84 > 100"))

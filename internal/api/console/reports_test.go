@@ -106,6 +106,7 @@ func TestReports(t *testing.T) {
 		b.choose(t, "by", "store")
 
 		eval[bool](t, b, pick("where-audience", "own rule"))
+		b.click(t, `//summary[.="Rule as text"]`)
 		b.do(t, chromedp.SendKeys("textarea[name=where]", "spent > 1"+kb.Enter))
 		b.becomes(t, `document.querySelector('.editor mark')?.textContent`, "spent")
 		b.do(t, chromedp.SetValue("textarea[name=where]", ""), chromedp.SendKeys("textarea[name=where]", `customer_id == "t0"`+kb.Enter))

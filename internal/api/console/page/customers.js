@@ -1,10 +1,11 @@
 // Customers: a list by rule, and everything about one customer.
+import {ruleBuilder} from './builder.js';
 import {columns} from './charts.js';
 import {ago, call, chance, clock, day, el, link, meter, missing, money, number, path, period, plural, problem, repeat, shop, span, table, title, update, warnings} from './common.js';
 import {likes} from './likes.js';
 import {privacy} from './privacy.js';
 import {predictsReturn, returnChance} from './returns.js';
-import {loadHorizon, phrase, reasons, reasonsThen, ruleField} from './rule.js';
+import {loadHorizon, phrase, reasons, reasonsThen} from './rule.js';
 
 export async function showCustomers({args: [id], query, signal}) {
   await Promise.all([shop(), loadHorizon(signal)]);
@@ -31,24 +32,18 @@ export function customerTable(caption, customers) {
 const orders = {
   spend_84: 'Highest spend in 12 weeks', money_at_stake: 'Most money at stake', spend: 'Highest lifetime spend', purchases: 'Most orders', overdue: 'Longest overdue', 'recency_days asc': 'Bought most recently', '': 'Unsorted (fastest)',
 };
-const examples = [
-  ['Everybody', ''], ['Good customers, quiet for a month', 'spend_84 > 200 && since(purchase) > days(30)'],
-  ['Bought once', 'purchases == 1'], ['Only with discounts', 'discount_share_84 > 0.3 && purchases > 3'],
-];
 
 async function list(query, signal) {
   const where = query.get('where') ?? '', order = query.get('order') ?? 'spend_84', target = query.get('likely_to_buy');
   const sorting = order => target ? {likely_to_buy: target} : {order};
   const show = (where, order) => `#/customers?${new URLSearchParams({where, ...sorting(order)})}`;
-  const rule = ruleField({value: where, label: 'Who', hint: el('p', {className: 'chips'}, examples.map(([title, text]) => el('a', {href: show(text, order), ariaCurrent: text === where ? 'true' : null}, title)))});
+  const rule = ruleBuilder({value: where, label: 'Who', signal});
   const select = el('select', {name: 'order'}, ...Object.entries(orders).map(([value, title]) => el('option', {value, selected: value === order}, title)));
-  const form = el('form', {className: 'filter', onsubmit: event => { event.preventDefault(); location.hash = show(rule.text.value.trim(), select.value) }}, rule.element, el('button', {}, 'Show'));
-  select.onchange = () => form.requestSubmit();
-  rule.text.onkeydown = event => {
-    if (event.key !== 'Enter' || event.shiftKey) return;
+  const form = el('form', {className: 'audience', async onsubmit(event) {
     event.preventDefault();
-    form.requestSubmit();
-  };
+    if (await rule.settled()) location.hash = show(rule.value, select.value);
+  }}, rule.element, el('p', {}, el('button', {}, 'Show')));
+  select.onchange = () => form.requestSubmit();
 
   const results = el('section', {ariaLive: 'polite'});
   const found = [];

@@ -1,6 +1,6 @@
 // Pickers for the parameters of a report. The type of a parameter decides how it is picked.
+import {ruleBuilder} from './builder.js';
 import {call, el, kinds, title, today} from './common.js';
-import {ruleField} from './rule.js';
 
 const date = (year, month, day) => new Date(Date.UTC(year, month, day)).toISOString().slice(0, 10);
 
@@ -92,24 +92,17 @@ export function pickers({parameters, query, audiences, apply, signal}) {
   function rule({name, description}, label) {
     const options = [['', 'Everybody'], ...audiences.map(a => [`"${a.name}" in audiences`, a.title || a.name])];
     const own = 'own rule', isOwn = !options.some(([value]) => value === given(name));
-    const editor = ruleField({name, value: isOwn ? given(name) : '', label: 'Only customers for whom this holds'});
+    const editor = ruleBuilder({name, value: isOwn ? given(name) : '', label: 'Only these customers', signal});
     editor.element.hidden = !isOwn;
-    editor.text.onkeydown = event => {
-      if (event.key !== 'Enter' || event.shiftKey) return;
-      event.preventDefault();
-      submit();
-    };
     const select = choice({name: `${name}-audience`, onchange() {
       editor.element.hidden = select.value !== own;
-      if (select.value === own) editor.text.focus();
-      else submit();
+      if (select.value !== own) submit();
     }}, [...options, [own, 'By a rule…']], isOwn ? own : given(name));
-    fields.set(name, {read: () => select.value === own ? editor.text.value.trim() : select.value, showError(err) {
-      if (select.value !== own) editor.text.value = select.value;
+    fields.set(name, {read: () => select.value === own ? editor.value : select.value, showError(err) {
       editor.element.hidden = false;
       editor.showError(err);
     }});
-    editors.push(editor.element);
+    editors.push(editor);
     return el('div', {}, el('label', {title: title(description)}, label, select));
   }
 
@@ -141,10 +134,11 @@ export function pickers({parameters, query, audiences, apply, signal}) {
   if (further.length < 3) main.push(...further.splice(0));
   const names = further.map(element => element.querySelector('label').firstChild.data.toLowerCase());
   const form = el('form', {className: 'parameters', noValidate: true},
-    el('div', {className: 'pickers'}, ...main, el('button', {}, 'Show')), editors,
+    el('div', {className: 'pickers'}, ...main, el('button', {}, 'Show')), editors.map(({element}) => element),
     further.length > 0 && el('details', {}, el('summary', {}, `More: ${names.join(', ')}`), el('div', {className: 'pickers'}, ...further)));
-  form.onsubmit = event => {
+  form.onsubmit = async event => {
     event.preventDefault();
+    for (const editor of editors) if (!editor.element.hidden && !await editor.settled()) return;
     apply(new URLSearchParams([...fields].map(([name, {read}]) => [name, read()]).filter(([name, value]) =>
       value && (query.has(name) || !parameters.some(p => p.name === name && p.values.length && p.default === value)))));
   };

@@ -1,8 +1,8 @@
-// Rules are expressions about a customer: a field to write them in, and words for the values that made one true.
-import {call, chance, el, money, number, period, plural, share, span} from './common.js';
+// Rules are expressions about a customer: words for the values that made one true.
+import {call, chance, money, number, period, plural, share, span} from './common.js';
 
 // horizon is the period of return_probability in days, once loadHorizon has read it.
-let horizon = '';
+export let horizon = '';
 export async function loadHorizon(signal) { horizon = (await call('v1/shop', {signal}).catch(() => ({}))).horizon_days ?? '' }
 
 const windows = {7: '7 days', 28: '4 weeks', 84: '12 weeks'};
@@ -103,36 +103,4 @@ export function reasons({values = {}, texts = {}}, ...shown) {
 export function reasonsThen(stored, change = 'entered') {
   const text = reasons(stored);
   return text && `On ${change === 'entered' ? 'entering' : 'leaving'}: ${text}`;
-}
-
-// ruleField returns the elements of a field for a rule. showError marks the place of an error in the text; without an error it clears the mark.
-export function ruleField({value = '', name = 'where', label, hint, oninput}) {
-  const text = el('textarea', {
-    name, value, rows: 1, maxLength: 4000, spellcheck: false, autocapitalize: 'off', autocomplete: 'off', placeholder: 'spend_84 > 200',
-  });
-  const copy = el('pre', {ariaHidden: 'true'});
-  const error = el('p', {className: 'error', id: `${name}-error`, role: 'status'});
-  text.setAttribute('aria-describedby', error.id);
-
-  function showError(err) {
-    const [, line, column] = err?.message.match(/line (\d+), column (\d+)/) ?? [];
-    text.ariaInvalid = err ? 'true' : null;
-    error.textContent = err ? err.message.replace(/^\w+: /, '').replace(/^line \d+, column \d+: /, '') : '';
-    // The copy behind the text has the same size, and gives the field its height.
-    const before = line ? text.value.split('\n').slice(0, line - 1).join('\n').length + (line > 1) + [...text.value.split('\n')[line - 1] ?? ''].slice(0, column - 1).join('').length : text.value.length;
-    const wrong = line ? text.value.slice(before).match(/^[\w.]+|^\s*\S?/u)[0] || ' ' : '';
-    copy.replaceChildren(text.value.slice(0, before), ...wrong ? [el('mark', {}, wrong)] : [], text.value.slice(before + wrong.length), '\n');
-  }
-  text.oninput = () => { showError(null); oninput?.() };
-  showError(null);
-
-  const names = el('details', {className: 'names'}, el('summary', {}, 'Fields you can use'));
-  names.ontoggle = async () => {
-    if (names.children.length > 1) return;
-    const all = await call('console/names.json');
-    names.append(el('ul', {}, all.map(({Name: name, Meaning: meaning}) => el('li', {}, el('button', {
-      type: 'button', className: 'name', onclick: () => { text.focus(); text.setRangeText(name, text.selectionStart, text.selectionEnd, 'end'); text.oninput() },
-    }, name), ' ', meaning.replaceAll('`', '')))));
-  };
-  return {text, showError, element: el('div', {className: 'rule'}, el('label', {}, label, el('span', {className: 'editor'}, copy, text)), el('div', {className: 'under'}, names, error), hint)};
 }

@@ -1,0 +1,164 @@
+package lists
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"footfall/actors/audiences/expression"
+	"footfall/actors/listing"
+	"footfall/behavior"
+	"footfall/behavior/catalogue"
+	"footfall/messages/footfallv1"
+)
+
+const (
+	// sampleTimeout bounds the reading of a node's customers. It is below the timeout of peers.
+	sampleTimeout = 500 * time.Millisecond
+
+	maxSampledNames = 5000
+	// maxAttributeValues bounds the values of one attribute. An attribute with more, such as an
+	// e-mail address, is no choice for a menu, and lists none.
+	maxAttributeValues = 500
+	maxSampledKinds    = 200
+	attributePrefix    = "attributes."
+)
+
+// NameSample collects the names that rules can use, by kind, in bounded memory. The zero value is
+// empty. It is safe for concurrent use.
+type NameSample struct {
+	mu      sync.Mutex
+	kinds   map[string]*nameSet
+	partial bool
+	orders  []behavior.Order
+	lines   []behavior.OrderLine
+}
+
+type nameSet struct {
+	names map[string]bool
+	more  bool
+}
+
+// set returns the names of a kind; nil for the values of one attribute too many.
+func (s *NameSample) set(kind string) *nameSet {
+	if s.kinds == nil {
+		s.kinds = map[string]*nameSet{}
+	}
+	set := s.kinds[kind]
+	if set == nil && (len(s.kinds) < maxSampledKinds || !strings.HasPrefix(kind, attributePrefix)) {
+		set = &nameSet{names: map[string]bool{}}
+		s.kinds[strings.Clone(kind)] = set
+	}
+	return set
+}
+
+func (s *NameSample) add(kind, name string) {
+	if name == "" {
+		return
+	}
+	set, limit := s.set(kind), maxSampledNames
+	if strings.HasPrefix(kind, attributePrefix) {
+		limit = maxAttributeValues
+	}
+	switch {
+	case set == nil || set.names[name]:
+	case len(set.names) == limit:
+		set.more = true
+	default:
+		set.names[strings.Clone(name)] = true
+	}
+}
+
+// ReadShards adds the names of the customers of this node's shards, until its time is up. Shards
+// are random samples of the customers, so only rare names are missed.
+func (s *NameSample) ReadShards(ctx context.Context, shards []int, read func(context.Context, int, *listing.Request) (*listing.Page, error)) {
+	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
+	defer cancel()
+	for _, shard := range shards {
+		err := ctx.Err()
+		if err == nil {
+			_, err = read(ctx, shard, &listing.Request{Guests: true, Limit: 1, Each: s.addCustomer})
+		}
+		s.Merge(&footfallv1.ListNamesResponse{Partial: err != nil})
+	}
+}
+
+func (s *NameSample) addCustomer(c *expression.Source) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.add("segment", c.Segment)
+	for _, a := range c.Record.Attributes() {
+		if a.Value != "" {
+			s.add("attribute", a.Key)
+			s.add(attributePrefix+a.Key, a.Value)
+		}
+	}
+	for _, decision := range c.Record.Consents() {
+		s.add("consent", decision.Purpose)
+	}
+	for campaign := range c.Record.Campaigns {
+		s.add("received", campaign.ID)
+	}
+	for name := range c.Record.CustomNames {
+		s.add("custom", name)
+	}
+	if c.Record.Shared() { // it may have a million orders, and rules do not read them
+		return
+	}
+	s.orders = c.Orders(s.orders[:0])
+	for i := range s.orders {
+		o := &s.orders[i]
+		s.add("store", o.Store)
+		s.add("channel", o.Channel)
+		s.lines = o.Lines(s.lines)
+		for j := range s.lines {
+			line := &s.lines[j]
+			s.add("department", line.Department)
+			if _, listed := c.Catalogue.Get(line.ProductID); !listed {
+				s.add("product", line.ProductID)
+			}
+		}
+	}
+}
+
+// ReadCatalogue adds the categories and brands of all products.
+func (s *NameSample) ReadCatalogue(c *catalogue.Catalogue) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p := range c.All() {
+		s.add("category", p.Category)
+		s.add("brand", p.Brand)
+	}
+}
+
+// Merge adds the names of another node.
+func (s *NameSample) Merge(other *footfallv1.ListNamesResponse) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.partial = s.partial || other.GetPartial()
+	for kind, list := range other.GetKinds() {
+		for _, name := range list.GetNames() {
+			s.add(kind, name)
+		}
+		if set := s.set(kind); set != nil && list.GetMore() {
+			set.more = true
+		}
+	}
+}
+
+// Response returns the names that were added.
+func (s *NameSample) Response() *footfallv1.ListNamesResponse {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := &footfallv1.ListNamesResponse{Kinds: map[string]*footfallv1.NameList{}, Partial: s.partial}
+	for kind, set := range s.kinds {
+		out.Kinds[kind] = &footfallv1.NameList{More: set.more}
+		if !set.more || !strings.HasPrefix(kind, attributePrefix) {
+			out.Kinds[kind].Names = slices.Sorted(maps.Keys(set.names))
+		}
+	}
+	return out
+}
