@@ -380,7 +380,7 @@ func measureLists(ctx context.Context, r *shopRun) error {
 	const byProduct = `orders.product("p1").count() > 0 && orders.product("p2").count() == 0`
 	// No condition of this rule lets the node skip a customer's orders.
 	const fromMenus = `(orders.department("d1").within(days(365)).count() > 0 || orders.store("s1").count() > 0) && ` +
-		`orders.within(days(365)).spend() >= 100 && return_probability < 0.5 && !("overdue" in audiences)`
+		`orders.within(days(365)).spend() >= 100 && return_probability > 0.5 && !("overdue" in audiences)`
 	scale, node := max(1, float64(r.customers)/1e6), r.nodes[0]
 	for _, c := range []struct {
 		name, where string

@@ -83,6 +83,7 @@ export function namePicker({names, kind, label, chosen, single = false, onchange
   }
   async function open() {
     request.abort();
+    clearTimeout(timer);
     const {signal} = request = new AbortController(), text = input.value.trim();
     let rows = [];
     try {
