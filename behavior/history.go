@@ -1,6 +1,7 @@
 package behavior
 
 import (
+	"bytes"
 	"cmp"
 	"math/bits"
 	"slices"
@@ -66,6 +67,12 @@ func (o *Order) Lines(buffer []OrderLine) []OrderLine {
 		lines[i].Repaid += part
 	}
 	return lines
+}
+
+// MayName reports whether a line item may have a product ID or department among names. It is faster
+// than [Order.Lines], and never wrongly false.
+func (o *Order) MayName(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return bytes.Contains(o.lines, []byte(name)) })
 }
 
 // linesWithReturns returns the line items with only the refunds that name them.

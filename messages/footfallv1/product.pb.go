@@ -303,7 +303,7 @@ func (x *GetProductRequest) GetProductId() string {
 
 type ListProductsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only products whose ID, name, category or brand contains this text, in any case.
+	// Only products with each word of this text in their ID, name, category or brand, in any case.
 	Search string `protobuf:"bytes,1,opt,name=search,proto3" json:"search,omitempty"`
 	// The maximum number of products, up to 10,000; 0 means 100.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`

@@ -438,6 +438,11 @@ func (f *Facts) lacksProducts(ids []string) bool {
 
 // sumLines adds the quantities of the lines that pass a filter to s, and returns their spend.
 func (f *Facts) sumLines(q *filter, o *behavior.Order, s *sums) (spend int64, found bool) {
+	for _, names := range [...][]string{q.products, q.departments} {
+		if len(names) > 0 && len(names) <= maxSearchedProducts && !o.MayName(names) {
+			return 0, false
+		}
+	}
 	f.lines = o.Lines(f.lines)
 	for i := range f.lines {
 		if l := &f.lines[i]; l.Counts() && q.allowsLine(l, f.source.Catalogue) {

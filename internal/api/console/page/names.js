@@ -115,6 +115,7 @@ export function namePicker({names, kind, label, chosen, single = false, onchange
     clearTimeout(timer);
     timer = setTimeout(open, 150);
   };
+  input.onkeypress = event => event.key !== 'Enter'; // it must not submit the form
   input.onkeydown = async event => {
     const step = {ArrowDown: 1, ArrowUp: -1}[event.key], count = list.children.length;
     if (event.key === 'Escape') close();
