@@ -23,6 +23,7 @@ retraining |                                          | a year of a shop whose m
 training   |                                          | the Python tests with full training runs
 commands   | ./cmd/footfall/...                       | the command line, backups, and the SQL of the guides in Spark
 warehouse  | ./internal/warehouse/... ./internal/rebuild ./internal/api/console | crashes of the writer, rebuilds, reports and their pages, and features in Spark
+tasks      |                                          | weekly tasks in Chromium, on the demo and an imported shop, with axe-core
 trackers   | ./internal/trackers/...                  | all tracker SDKs against a node
 docs       | ./docs/...                               | examples, recipes, and the scaling guide against a cluster
 gameday    |                                          | the game day against a cluster
@@ -57,7 +58,8 @@ run_suite() {
 	retraining) go_test -run TestModelsFollowCustomers ./cmd/footfall-node ;;
 	training) make lab test-python ;;
 	commands) make spark && go_test $(column 2 commands) ;;
-	warehouse) make spark tea-tasting && go_test $(column 2 warehouse) ;;
+	warehouse) make spark tea-tasting && tools/scripts/axe.sh && go_test -skip TestWeeklyTasks $(column 2 warehouse) ;;
+	tasks) tools/scripts/axe.sh && go_test -run TestWeeklyTasks ./internal/api/console ;;
 	trackers) make tracker-sdks-all && go_test $(column 2 trackers) ;;
 	docs) tools/scripts/servers.sh maven && go_test -skip TestGameDay $(column 2 docs) ;;
 	gameday) go_test -run TestGameDay ./docs ;;
