@@ -184,7 +184,7 @@ func (g *group) endDay(ctx context.Context, d *days, remaining []int, at Positio
 				Shard: int32(shard), LogOffset: int64(at.Log.Next),
 			}
 			d.scores.add(&Scores, &row)
-			if v := g.versionIndex(d, score.Model, score.Version); d.versions[v].label.Days > 0 {
+			if v := g.versionIndex(d, score.Model, score.Version); d.versions[v].label.Days > 0 && applies(d.versions[v].label, &view) {
 				d.qualityOf(v, day, row.Shard, clipScore(d.versions[v].label.Kind, row.Score)).Scored++
 			}
 		}
@@ -286,8 +286,8 @@ func outcome(s *actors.State, view *behavior.View, predicted label.Label, score 
 		var then behavior.Snapshot
 		defer then.Close()
 		then.Load(s.Record, s.Calendar.LastMilli(score.Day), s.Calendar)
-		if then.Feature(campaigns) == 0 {
-			return o, false // nothing to redeem
+		if !applies(predicted, &then) {
+			return o, false
 		}
 		o.Happened = s.Record.Redeemed(score.Day, end)
 	default:
@@ -298,6 +298,12 @@ func outcome(s *actors.State, view *behavior.View, predicted label.Label, score 
 		}
 	}
 	return o, true
+}
+
+// applies reports whether a prediction applies to a customer: without a running campaign, there is
+// nothing to redeem.
+func applies(predicted label.Label, customer *behavior.Snapshot) bool {
+	return predicted.Kind != label.Redeem || customer.Feature(campaigns) > 0
 }
 
 // campaigns is the feature that counts the running campaigns.

@@ -276,8 +276,8 @@ type Quality struct {
 	// Bin is the part of the range: scores whose logit, times 4 and rounded down, is Bin. For an
 	// amount it is ln(1 + amount) instead of the logit.
 	Bin int32 `parquet:"bin"`
-	// Scored counts the scores, Customers the scores with a known outcome. The columns below are
-	// sums over these customers.
+	// Scored counts the scores that will have an outcome, Customers those with a known outcome. The
+	// columns below are sums over these customers.
 	Scored    int64   `parquet:"scored"`
 	Customers int64   `parquet:"customers"`
 	Happened  int64   `parquet:"happened"`

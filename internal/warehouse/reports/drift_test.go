@@ -191,7 +191,7 @@ func TestSilentFeeds(t *testing.T) {
 	require.Equal(t, map[string]any{
 		"feature": "publisher daily, silent for three days", "state": "missing", "change": -1., "since": behavior.FormatDate(last - 2), "psi": nil, "limit": nil,
 	}, got[0])
-	require.Equal(t, "usual", got[1]["state"])
+	require.Equal(t, "unclear", got[1]["state"])
 	require.Greater(t, got[1]["psi"], got[1]["limit"])
 }
 

@@ -140,7 +140,7 @@ SELECT habit, max(anchor) AS anchor FROM walk GROUP BY habit;
 CREATE MACRO habit_mean(feature, mean) AS CASE feature WHEN 'spend' THEN exp(mean / 5) ELSE mean END;
 
 -- Data are missing if most of a change is that values are missing. A change that began after a feed
--- fell silent is no drift: without a publisher's events, customers only seem to do something else.
+-- fell silent is unclear: without a publisher's events, customers only seem to do something else.
 CREATE TABLE report_rows AS
 WITH usual_means AS (
   SELECT habit, sum(coalesce(number, 0) * n) / nullif(sum(n), 0) AS usual_mean
@@ -155,9 +155,11 @@ judged AS (SELECT *, psi > psi_limit AND NOT EXISTS (SELECT 1 FROM silent_feeds 
 SELECT * EXCLUDE (habit) FROM (
   SELECT 0 AS habit, feature, 'missing' AS state, -1.0 AS change, $date + since AS since, NULL AS psi, NULL AS "limit" FROM silent_feeds
   UNION ALL
-  SELECT habit, feature, CASE WHEN NOT changed THEN 'usual' WHEN psi_of_known < psi / 2 THEN 'missing' ELSE 'drift' END,
+  SELECT habit, feature, CASE WHEN NOT changed THEN CASE WHEN psi > psi_limit THEN 'unclear' ELSE 'usual' END
+    WHEN psi_of_known < psi / 2 THEN 'missing' ELSE 'drift' END,
     habit_mean(feature, week_mean) / nullif(habit_mean(feature, usual_mean), 0) - 1, CASE WHEN changed THEN $date + anchor - 6 END, psi, psi_limit
   FROM judged JOIN habits USING (habit) JOIN usual_means USING (habit) JOIN week_means USING (habit)
 ) ORDER BY habit, feature;
 
-CREATE TABLE report_notes AS SELECT 'The report begins after 5 weeks of orders.' AS note FROM report_rows HAVING count(*) = 0;
+CREATE TABLE report_notes AS SELECT 'The report begins after 5 weeks of orders.' AS note FROM report_rows HAVING count(*) = 0
+UNION ALL SELECT DISTINCT 'A change is unclear while data are missing: customers may only seem to do something else.' FROM report_rows WHERE state = 'unclear';

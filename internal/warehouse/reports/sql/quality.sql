@@ -42,8 +42,7 @@ CREATE MACRO bounded_ln(p) AS ln(greatest(p, 1e-12));
 CREATE MACRO cross_entropy(share, score) AS -share * bounded_ln(score) - (1 - share) * bounded_ln(1 - score);
 
 -- The bins of each row. The newest four weeks without outcomes get an estimate: what comes of the
--- scores if they are calibrated. Some scores never get an outcome, such as those for coupons without a
--- campaign.
+-- scores if they are calibrated.
 CREATE TABLE bins AS
 WITH weeks AS (
   SELECT *, starts_with(label, 'next_order') AS is_amount, 1 / (1 + exp(-(bin + .5) / 4)) AS middle,
