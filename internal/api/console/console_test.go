@@ -43,9 +43,9 @@ func TestConsole(t *testing.T) {
 	b.do(t, chromedp.WaitVisible(`//ol[@class="people"]/li/b[contains(., "at stake")]`))
 	leaver := b.text(t, "ol.people a")
 	publish(t, url, []event{purchase("back", leaver, time.Now())})
-	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")]`, leaver)))
+	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//div[@role="log"]/ol/li[contains(., "%s left About to leave")]`, leaver)))
 	b.do(t, chromedp.Reload()) // the feed begins with the latest changes
-	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//ol[@role="log"]/li[contains(., "%s left About to leave")][contains(., "On leaving: ")]`, leaver)))
+	b.do(t, chromedp.WaitVisible(fmt.Sprintf(`//div[@role="log"]/ol/li[contains(., "%s left About to leave")][contains(., "On leaving: ")]`, leaver)))
 	b.screenshot(t, "today")
 
 	// From the start page, "who is about to leave, and why" takes two clicks.

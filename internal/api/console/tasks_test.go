@@ -106,8 +106,9 @@ func (s *taskShop) whichDepartmentFalls(t *testing.T, u *user) {
 	inDepartment := func(line sale) bool { return line.department == department }
 
 	u.tap("Which department falls?")
-	require.Equal(t, department, u.await(`visible('main tbody tr').slice(1).find(tr => text(cell(text(tr.cells[0]), 'Change')).startsWith('-'))?.cells[0].textContent`))
-	u.tapAt(fmt.Sprintf(`cell(%q, 'Stopped or started').querySelector('a')`, department))
+	const falling = `visible('main tbody tr').slice(1).find(tr => text(cell(tr, 'Change')).startsWith('-'))`
+	require.Equal(t, department, u.await(falling+`?.querySelector('a').textContent`))
+	u.tapAt(`visible('main a[title="Show these customers"]').find(a => ` + falling + `.contains(a))`)
 	require.Equal(t, without(s.buyers(end-55, end-28, inDepartment), s.buyers(end-27, end, inDepartment)), u.count())
 }
 
@@ -244,13 +245,14 @@ func (s *taskShop) whatCustomerLikes(t *testing.T, u *user) {
 
 func (s *taskShop) whichStoreLoses(t *testing.T, u *user) {
 	u.tap("Which store loses customers?")
-	store := u.await(`visible('main tbody th').map(text).find(store => parseInt(text(cell(store, 'Lost'))) > parseInt(text(cell(store, 'Won'))))`)
+	const losing = `visible('main tbody tr').find(tr => parseInt(text(cell(tr, 'Lost'))) > parseInt(text(cell(tr, 'Won'))))`
+	store := u.await(losing + `?.cells[0].textContent`)
 	if s.losingStore != "" {
 		require.Equal(t, s.losingStore, store)
 	}
 	from, to := parseDate(t, u.await(`named('input', 'From').value`)), parseDate(t, u.await(`named('input', 'To').value`))
 	inStore := func(line sale) bool { return line.store == store }
-	u.tapAt(fmt.Sprintf(`cell(%q, 'Lost').querySelector('a')`, store))
+	u.tapAt(`cell(` + losing + `, 'Lost').querySelector('a')`)
 	require.Equal(t, without(s.buyers(2*from-to-1, from-1, inStore), s.buyers(from, to, inStore)), u.count())
 }
 

@@ -99,7 +99,7 @@ func startDemo(t *testing.T) *taskShop {
 
 // startOutdoorShop imports three years of a shop whose customers buy a few times a year, through
 // the console. Many have left. Camping has sold little for four weeks, and the store Harbour for
-// half a year.
+// a year.
 func startOutdoorShop(t *testing.T) *taskShop {
 	t.Helper()
 	products := []struct {
@@ -119,7 +119,7 @@ func startOutdoorShop(t *testing.T) *taskShop {
 		gap, last := 40+80*random.Float64(), max(0, 900*random.Float64()-450)
 		for ago := 1100 * random.Float64(); ago > last+1; ago -= gap * (.4 + 1.2*random.Float64()) {
 			at, store, order := now.Add(-time.Duration(ago*24*float64(time.Hour))).Truncate(time.Second), home, len(s.sales)
-			if store == s.losingStore && ago < 182 && i%5 > 0 {
+			if store == s.losingStore && ago < 365 && i%5 > 0 {
 				store = "Airport"
 			}
 			for _, k := range random.Perm(len(products))[:1+random.IntN(3)] {

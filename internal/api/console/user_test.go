@@ -42,8 +42,8 @@ func newUser(t *testing.T, b *browser, url string) *user {
 		Behavior: cdpbrowser.SetDownloadBehaviorBehaviorAllow, DownloadPath: u.downloads,
 	})
 	require.NoError(t, err)
-	b.do(t, chromedp.Navigate("about:blank"), chromedp.Navigate(url+"/"))
-	b.sees(t, "Today")
+	b.do(t, chromedp.Navigate(url+"/"))
+	u.reads("h1", "^Today$")
 	return u
 }
 
@@ -53,8 +53,7 @@ const controls = `
 	const text = e => e.textContent.replace(/\s+/g, ' ').trim();
 	const names = e => [e.ariaLabel ?? '', ...e.labels?.length ? [...e.labels].map(text) : e.matches('select') ? [] : [text(e)]];
 	const named = (selector, name) => visible(selector).find(e => names(e).includes(name)) ?? visible(selector).find(e => names(e).some(n => n.startsWith(name)));
-	const row = name => visible('main tbody tr').find(tr => text(tr.cells[0]) === name);
-	const cell = (name, column) => row(name)?.cells[[...row(name).closest('table').tHead.rows[0].cells].findIndex(th => text(th) === column)];
+	const cell = (row, column) => row.cells[[...row.closest('table').tHead.rows[0].cells].findIndex(th => text(th) === column)];
 `
 
 // await waits until the page has its data and a script returns something, which it returns as text.
@@ -62,11 +61,13 @@ func (u *user) await(script string) string {
 	u.t.Helper()
 	poll := fmt.Sprintf(`(() => { %s; return String(document.querySelector('%s') && (%s) || '') })()`, controls, loaded, script)
 	for end := time.Now().Add(pageTimeout); ; time.Sleep(100 * time.Millisecond) {
-		if result := eval[string](u.t, u.browser, poll); result != "" {
+		// The script fails while the browser replaces the document.
+		result, err := chromedp.Run(u.ctx, chromedp.Evaluate[string](poll))
+		if result != "" {
 			return result
 		}
 		if time.Now().After(end) {
-			require.FailNow(u.t, "the page never had "+script, "%s\n%v", u.text(u.t, "body"), u.said())
+			require.FailNow(u.t, "the page never had "+script, "%v %v %q", err, u.said(), u.text(u.t, "main"))
 		}
 	}
 }

@@ -10,7 +10,7 @@ const list = (where, text, className = '') => el('a', {href: `#/customers?${new 
 export function buyers(kind, id, {from, to}, signal) {
   const bought = `${orders(kind, id)}.between("${from}", "${to}").count() > 0`;
   const found = el('div', {ariaLive: 'polite'});
-  const input = el('input', {type: 'search', name: 'offer', placeholder: 'Product, brand, category or department', autocomplete: 'off', async oninput() {
+  const input = el('input', {type: 'search', name: 'offer', placeholder: 'Product, brand or category', autocomplete: 'off', async oninput() {
     const search = input.value.trim(), superseded = () => search !== input.value.trim();
     await sleep(.25, signal);
     if (superseded()) return;

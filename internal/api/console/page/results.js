@@ -73,7 +73,7 @@ function describe({columns, rows}) {
   const measureName = c => title(columns.some(other => other !== c && isNumber(other) && other.title === c.title) ? c.name : c.title);
   // own are the columns that are shown by themselves.
   const own = columns.filter(c => c.type !== 'where' && !column(c.compares) && idOf(c) === c);
-  return {column, before, nameOf, idOf, suggestions, text, cell, measureName, isTotal, own};
+  return {column, before, nameOf, idOf, rules, suggestions, text, cell, measureName, isTotal, own};
 }
 
 // --- The result ---------------------------------------------------------------------------------------------------------
@@ -193,9 +193,12 @@ function figures({rows: [row]}, about) {
 // plain writes a report as a table of which limit rows are shown at first. On a phone it has the main columns, until the reader asks for all.
 function plain({title: caption, columns, rows}, about, limit, summary = false) {
   const isMain = columns.some(c => c.main) ? c => c.main || about.nameOf(c).main : c => about.own.indexOf(c) < 3;
+  // If a phone hides every number that leads to customers, the first of them is below the row's name.
+  const linked = about.own.filter(c => about.rules.has(c)), hidden = !linked.some(isMain) && linked[0], name = about.own.find(isMain);
   const value = c => row => [
     about.cell(c, row), about.before(c) && el('span', {className: 'why'}, was(about, c, row)),
     about.text(c, row) !== row[c.name] && about.nameOf(c) !== c && el('span', {className: 'why'}, row[c.name]), // names are not unique
+    c === name && hidden && row[hidden.name] > 0 && el('span', {className: 'narrow why'}, `${hidden.title}: `, about.cell(hidden, row)),
   ].filter(Boolean);
   const audience = c => row => row[c.name] && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where: row[c.name], title: about.text(about.own[0], row)})}`}, 'Create');
   const shownColumns = [

@@ -22,7 +22,7 @@ const questions = {
 export async function showToday({signal}) {
   const {shards} = await shop();
   const figures = el('div'), sales = el('section'), leavers = el('section'), sizes = el('section');
-  const feed = el('ol', {className: 'feed', role: 'log'});
+  const feed = el('ol', {className: 'feed'});
   const titles = {};
   const quiet = el('p', {className: 'empty'}, 'Waiting for the next customer who enters or leaves an audience.');
 
@@ -59,7 +59,7 @@ export async function showToday({signal}) {
     el('div', {className: 'title'}, el('h1', {}, 'Today'), el('p', {className: 'soft'}, day(new Date(), {weekday: 'long', day: 'numeric', month: 'long'}))),
     figures, sales,
     el('section', {}, el('h2', {}, 'Common questions'), el('ul', {className: 'sizes'}, Object.entries(questions).map(([text, page]) => el('li', {}, el('a', {href: `#/${page}`}, text))))),
-    el('div', {className: 'columns'}, el('div', {}, leavers, pastFlags(signal)), el('section', {}, el('h2', {}, 'Live'), quiet, feed)),
+    el('div', {className: 'columns'}, el('div', {}, leavers, pastFlags(signal)), el('section', {}, el('h2', {}, 'Live'), quiet, el('div', {role: 'log'}, feed))),
     sizes,
   ];
 }
@@ -96,7 +96,7 @@ function whoLeaves(customers, audience) {
     customers.length
       ? el('ol', {className: 'people'}, customers.map(c => el('li', {},
         el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('b', {}, `${money(c.order)} at stake`), el('span', {className: 'why'}, reasons(c, 'money_at_stake', 'shopping_days')))))
-      : el('p', {className: 'empty'}, 'Nobody who buys regularly is overdue.'),
+      : el('p', {className: 'empty'}, 'Nobody at the moment. After an import, this list may take a few minutes to fill.'),
     customers.length > 0 && el('p', {}, el('a', {href: `#/audiences/${leaving}`}, `All ${number(audience?.customers ?? customers.length)}`)),
   ];
 }

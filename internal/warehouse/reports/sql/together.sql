@@ -42,7 +42,7 @@ columns: # {{$focus := or .product .brand .category .department}}{{$products := 
   - {name: support, title: of all, type: share}
   - {name: confidence, title: of those with the first, type: share, main: {{$focus}}}
   - {name: lift, title: Times chance, type: number, main: true}
-  - {name: without_second, title: Customers without the second, type: count, main: true}
+  - {name: without_second, title: Customers without the second, type: count}
   - {name: where, title: Rule, type: where}
 {{- if $focus}}
 chart: {kind: bar, labels: {{.by}}{{if $products}}_name{{end}}, values: [confidence, lift, orders]}

@@ -28,7 +28,7 @@ columns:
   - {name: customers, title: Customers, type: count}
   - {name: customers_change, title: Change, type: count}
   - {name: status, title: Status, type: text}
-  - {name: causes, title: Stopped or started, type: count, main: true}
+  - {name: causes, title: Stopped or started, type: count}
   - {name: causes_spend, title: Their net sales, type: money}
   - {name: where, title: Rule, type: where}
 chart: {kind: bar, labels: {{.by}}{{if eq .by "product"}}_name{{end}}, values: [spend_change, spend, orders_change, customers_change]}
