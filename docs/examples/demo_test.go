@@ -42,6 +42,7 @@ func TestDemo(t *testing.T) {
 	t.Run("current values", d.checkCurrentValues)
 	t.Run("segments", d.checkSegments)
 	t.Run("trends", d.checkTrends)
+	t.Run("quality", d.checkQuality)
 
 	_, err := footfallv1.NewAdminServiceClient(d.conn).SetRules(t.Context(), &footfallv1.SetRulesRequest{AddCustom: []string{"Email Opened"}})
 	require.NoError(t, err)
@@ -203,6 +204,25 @@ func (d *demo) checkTrends(t *testing.T) {
 		require.NotEmpty(c, report.Rows)
 		require.Equal(c, want, report.Rows[0].Orders)
 	}, 2*timeout, time.Second)
+}
+
+// The estimate for the coupon model counts only the customers with a running campaign.
+func (d *demo) checkQuality(t *testing.T) {
+	var report struct {
+		Rows []struct {
+			Model, Period string
+			Customers     float64
+		}
+	}
+	d.getJSON(t.Context(), t, "/v1/reports/quality", &report)
+	estimated := map[string]float64{}
+	for _, row := range report.Rows {
+		if row.Period == "estimate" {
+			estimated[strings.Fields(row.Model)[0]] += row.Customers
+		}
+	}
+	require.Positive(t, estimated["redemption"])
+	require.Less(t, estimated["redemption"], estimated["churn_risk"])
 }
 
 func (d *demo) checkFeedHasRecentTransitions(t *testing.T) {

@@ -44,7 +44,7 @@ func TestWeeklyTasks(t *testing.T) {
 				{"send a list to a mail tool", s.sendList},
 				{"every page", s.visitEveryPage},
 				{"upload orders and customers", s.uploadFiles},
-				{"export and erase a person", s.exportAndErase},
+				{"honour a request for privacy", s.honourPrivacy},
 			} {
 				for screen, b := range screens {
 					t.Run(task.name+"/"+screen, func(t *testing.T) {
@@ -315,10 +315,16 @@ func (s *taskShop) uploadFiles(t *testing.T, u *user) {
 	require.Equal(t, map[string]string{"email": id + "@mail.example", "city": "Bergen"}, customer.Attributes)
 }
 
-func (s *taskShop) exportAndErase(t *testing.T, u *user) {
+// A person withdraws a consent, asks for their data, and wants it erased.
+func (s *taskShop) honourPrivacy(t *testing.T, u *user) {
 	id := fmt.Sprint("private-", time.Now().Unix())
-	publish(t, s.url, []event{purchase(id, id, time.Now().Add(-time.Hour))})
+	publish(t, s.url, []event{purchase(id, id, time.Now().Add(-time.Hour)), {
+		"event_id": id + "-consent", "customer_id": id, "time": time.Now(), "consent": event{"purpose": "sms", "granted": true},
+	}})
 	openCustomer(u, id)
+	u.tap("Withdraw consent to sms")
+	u.tap("Withdraw")
+	u.reads("main p", "^Consent to sms: withdrawn")
 	u.tap("Download all data")
 	var export struct{ Orders []struct{ Amount string } }
 	require.NoError(t, json.Unmarshal([]byte(u.downloaded(".json")), &export))

@@ -128,7 +128,7 @@ func (s *Eraser) Erase(ctx context.Context, r *footfallv1.EraseCustomerRequest) 
 			DeletionDate: behavior.FormatDate(s.Calendar.DayOf(now.Add(time.Hour))),
 		},
 		{
-			Name: "exports", Contents: "files that 'footfall features', 'footfall customers' and 'footfall customer export' have written",
+			Name: "exports", Contents: "downloads from the console, and files that 'footfall features', 'footfall customers' and 'footfall customer export' have written",
 			Action: "Delete the customer's rows, or the files.",
 		},
 		{

@@ -95,6 +95,12 @@ export function likelyBuyers(kind, id, signal) {
 async function customer(id, signal) {
   const address = `v1/${path('customers', id)}`;
   const about = el('div'), liked = likes(address, signal), bought = orderList(address, signal), history = el('section');
+  const page = el('div'), erased = new AbortController();
+  const rights = privacy(id, signal, receipt => {
+    erased.abort();
+    page.replaceChildren(...receipt);
+    scrollTo(0, 0);
+  });
   let limit = 30;
   async function refresh() {
     const [c, {entries, truncated}, {audiences}] = await Promise.all([
@@ -107,6 +113,7 @@ async function customer(id, signal) {
     const version = JSON.stringify([c.lifetime, entries.at(-1)?.offset]);
     await Promise.all([liked.refresh(version), bought.refresh(version)]);
     update(about, ...profile(c, titles, explanations.map(({value}) => value?.explanation)));
+    rights.refresh(c);
     update(history, el('h2', {}, 'Activity'), timeline(c, entries, titles),
       truncated && entries.length >= limit && el('p', {className: 'buttons'}, el('button', {className: 'quiet', onclick: event => { limit *= 4; event.target.blur(); refresh() }}, 'Show older events')));
   }
@@ -114,13 +121,8 @@ async function customer(id, signal) {
     if (err.code !== 'not_found') throw err;
     return [el('h1', {}, id), el('p', {className: 'empty'}, 'There is no customer with this ID. Upper and lower case matter, except in e-mail addresses.')];
   }
-  const erased = new AbortController();
   repeat(3, AbortSignal.any([signal, erased.signal]), refresh);
-  const page = el('div', {}, about, liked.element, bought.element, history, privacy(id, signal, receipt => {
-    erased.abort();
-    page.replaceChildren(...receipt);
-    scrollTo(0, 0);
-  }));
+  page.append(about, liked.element, bought.element, rights.element, history);
   return [page];
 }
 

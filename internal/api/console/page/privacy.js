@@ -1,13 +1,14 @@
-// Privacy: export or erase all data about one person, as data protection law demands on request.
+// Privacy: what a person can demand under data protection law. Withdraw a consent, export all data, or erase it.
 import {call, confirmed, day, el, number, path, problem, saveFile, table, title} from './common.js';
 
 const maxHistory = 10000, maxOrders = 1000; // in one answer
 
+const fullDay = time => day(time, {day: 'numeric', month: 'short', year: 'numeric'});
 const saveJSON = (content, name) => saveFile(new Blob([JSON.stringify(content, null, 2)], {type: 'application/json'}), name);
 
-// privacy returns the buttons for one customer. onErased gets the content of the page that replaces the customer's.
+// privacy returns the section for one customer; its refresh takes the profile. onErased gets the content of the page that replaces the customer's.
 export function privacy(id, signal, onErased) {
-  const address = `v1/${path('customers', id)}`, status = el('div', {role: 'status'});
+  const address = `v1/${path('customers', id)}`, status = el('div', {role: 'status'}), consents = el('div', {className: 'stack'});
   const button = (text, action) => el('button', {className: 'quiet', async onclick({target}) {
     target.disabled = true;
     status.replaceChildren();
@@ -36,8 +37,31 @@ export function privacy(id, signal, onErased) {
     onErased(receipt(await call(address, {method: 'DELETE'})));
   }
 
-  return el('section', {className: 'stack'}, el('h2', {}, 'Personal data'),
-    el('p', {className: 'buttons'}, button('Download all data', exportAll), button('Erase this customer', erase)), status);
+  let decisions = [];
+  async function withdraw(purpose) {
+    if (!await confirmed(`Withdraw the consent to ${purpose}?`, 'Messages that need it stop at once. Record this in your shop, too: a newer consent from there counts again.', 'Withdraw')) return;
+    // The newest decision counts, also if this computer's clock is behind.
+    const time = new Date(Math.max(Date.now(), Date.parse(decisions.find(c => c.purpose === purpose).time) + 1));
+    const event = {event_id: `console-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`, customer_id: id, time, consent: {purpose, granted: false}};
+    const {rejected: [refusal]} = await call('v1/events?wait=applied', {method: 'POST', body: [event]});
+    if (refusal) throw new Error(`The consent was not withdrawn: ${refusal.reason}`);
+    status.append(el('p', {className: 'works'}, `The consent to ${purpose} is withdrawn.`));
+  }
+  function consent({purpose, granted, time, until}) {
+    const expired = granted && until && Date.parse(until) <= Date.now();
+    const state = !granted ? `withdrawn on ${fullDay(time)}` : expired ? `expired on ${fullDay(until)}` : `given on ${fullDay(time)}${until ? `, until ${fullDay(until)}` : ''}`;
+    return el('p', {className: 'buttons'}, `Consent to ${purpose}: ${state}`, granted && !expired && button(`Withdraw consent to ${purpose}`, () => withdraw(purpose)));
+  }
+
+  return {
+    element: el('section', {className: 'stack'}, el('h2', {}, 'Consent and personal data'), consents,
+      el('p', {className: 'buttons'}, button('Download all data', exportAll), button('Erase this customer', erase)), status),
+    refresh(profile) {
+      if (consents.firstChild && JSON.stringify(decisions) === JSON.stringify(profile.consents)) return;
+      decisions = profile.consents;
+      consents.replaceChildren(...decisions.length ? decisions.map(consent) : [el('p', {className: 'soft'}, 'No consent is recorded.')]);
+    },
+  };
 }
 
 // receipt shows where a person's data was stored, by when it is gone, and what is left to do.
@@ -49,7 +73,7 @@ function receipt(r) {
       table('Where data was stored', [
         ['Place', l => el('span', {}, title(l.name), el('span', {className: 'why'}, l.contents))],
         ['Entries', l => Number(l.count) ? number(Number(l.count)) : '', 'n wide'],
-        ['Gone by', l => [l.deletion_date && day(l.deletion_date, {day: 'numeric', month: 'short', year: 'numeric'}), l.action].filter(Boolean).join('. ')],
+        ['Gone by', l => [l.deletion_date && fullDay(l.deletion_date), l.action].filter(Boolean).join('. ')],
       ], r.locations),
       el('p', {className: 'buttons'}, el('button', {onclick: () => saveJSON(r, `receipt-${r.customer_id}.json`)}, 'Download the receipt'),
         el('span', {className: 'soft'}, 'It is shown only once. Keep it until all data is gone.'))),
