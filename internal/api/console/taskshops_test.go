@@ -1,7 +1,6 @@
 package console_test
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -67,16 +66,15 @@ func startDemo(t *testing.T) *taskShop {
 	t.Cleanup(func() { require.NoError(t, p.Stop(context.WithoutCancel(t.Context()), syscall.SIGINT)) })
 	ctx, stop := p.Watch(t.Context())
 	defer stop(nil)
-	var output []byte
+	var firstDay [][]byte
 	require.NoError(t, local.Await(ctx, func(context.Context) error {
-		if output, _ = os.ReadFile(log); !bytes.Contains(output, []byte("The node is running")) {
+		output, _ := os.ReadFile(log) // it may not exist yet
+		if firstDay = regexp.MustCompile(`"first_day":\s*"(.+?)"`).FindSubmatch(output); firstDay == nil {
 			return fmt.Errorf("the demo has not printed its summary: %s", output)
 		}
 		return nil
 	}))
 
-	firstDay := regexp.MustCompile(`"first_day":\s*"(.+?)"`).FindSubmatch(output)
-	require.NotNil(t, firstDay, "%s", output)
 	shift := parseDate(t, string(firstDay[1])) - parseDate(t, "2017-01-01")
 	options.ShiftDays = int(shift)
 	data, err := datasets.Open(t.Context(), "completejourney", options)
