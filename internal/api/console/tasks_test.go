@@ -107,7 +107,7 @@ func (s *taskShop) whichDepartmentFalls(t *testing.T, u *user) {
 
 	u.tap("Which department falls?")
 	const falling = `visible('main tbody tr').slice(1).find(tr => text(cell(tr, 'Change')).startsWith('-'))`
-	require.Equal(t, department, u.await(falling+`?.querySelector('a').textContent`))
+	require.Equal(t, department, u.await(falling+`?.cells[0].innerText.split('\n')[0]`))
 	u.tapAt(`visible('main a[title="Show these customers"]').find(a => ` + falling + `.contains(a))`)
 	require.Equal(t, without(s.buyers(end-55, end-28, inDepartment), s.buyers(end-27, end, inDepartment)), u.count())
 }
