@@ -132,15 +132,33 @@ func (s *taskShop) doNewCustomersComeBack(t *testing.T, u *user) {
 	require.Equal(t, len(back), u.count())
 }
 
-type product struct{ id, name string }
+type product struct {
+	ID   string `json:"product_id"`
+	Name string `json:"name"`
+}
+
+func (s *taskShop) searchProducts(t *testing.T, text string) []product {
+	t.Helper()
+	return get[struct{ Products []product }](t, s.url+"/v1/products?limit=50&search="+url.QueryEscape(text)).Products
+}
+
+// productName returns a product's name in the catalogue, else its ID.
+func (s *taskShop) productName(t *testing.T, id string) string {
+	t.Helper()
+	for _, p := range s.searchProducts(t, id) {
+		if p.ID == id && p.Name != "" {
+			return p.Name
+		}
+	}
+	return id
+}
 
 // popularProducts returns two products that sell often, and whose names few others share.
 func (s *taskShop) popularProducts(t *testing.T) (a, b product) {
 	t.Helper()
 	var found []product
 	for _, id := range s.ranked(func(line sale) (string, int64) { return line.product, 1 }) {
-		name := get[struct{ Name string }](t, s.url+"/v1/products:get?id="+url.QueryEscape(id)).Name
-		if len(get[struct{ Products []any }](t, s.url+"/v1/products?limit=9&search="+url.QueryEscape(name)).Products) < 9 {
+		if name := s.productName(t, id); name != id && len(s.searchProducts(t, name)) <= 8 {
 			found = append(found, product{id, name})
 		}
 		if len(found) == 2 {
@@ -154,12 +172,12 @@ func (s *taskShop) popularProducts(t *testing.T) (a, b product) {
 // openProduct finds a product by its name, and returns its buyers of the last 28 days.
 func (s *taskShop) openProduct(u *user, p product) map[string]bool {
 	u.goTo("Products")
-	u.search("Find a product", p.name)
+	u.search("Find a product", p.Name)
 	u.reads("main h2", `^\d+ products?$`)
-	u.tapAt(fmt.Sprintf(`visible('main a').find(a => a.hash === %q)`, "#/products/"+p.id))
+	u.tapAt(fmt.Sprintf(`visible('main a').find(a => a.hash === %q)`, "#/products/"+p.ID))
 	u.pick("Sales of", "Last 28 days")
 	u.await(`named('main a', 'Who bought it')?.hash.includes('` + behavior.FormatDate(s.yesterday()-27) + `')`)
-	return s.buyers(s.yesterday()-27, s.yesterday(), func(line sale) bool { return line.product == p.id })
+	return s.buyers(s.yesterday()-27, s.yesterday(), func(line sale) bool { return line.product == p.ID })
 }
 
 func (s *taskShop) whoBuys(t *testing.T, u *user) {
@@ -183,10 +201,10 @@ func requireLive(t *testing.T, got int, want func(until time.Time) int) {
 func (s *taskShop) offerToBuyers(t *testing.T, u *user) {
 	a, b := s.popularProducts(t)
 	buyers := s.openProduct(u, a)
-	u.fill("Offer them something", b.name)
-	u.tapAt(fmt.Sprintf(`visible('.offers li').find(li => text(li).endsWith(%q))?.firstChild`, "ID "+b.id))
+	u.fill("Offer them something", b.Name)
+	u.tapAt(fmt.Sprintf(`visible('.offers li').find(li => text(li).endsWith(%q))?.firstChild`, "ID "+b.ID))
 	requireLive(t, u.count(), func(until time.Time) int {
-		return without(buyers, s.buyers(0, s.yesterday()+1, func(line sale) bool { return line.product == b.id && line.time.Before(until) }))
+		return without(buyers, s.buyers(0, s.yesterday()+1, func(line sale) bool { return line.product == b.ID && line.time.Before(until) }))
 	})
 }
 
@@ -236,8 +254,7 @@ func (s *taskShop) whatCustomerLikes(t *testing.T, u *user) {
 		return line.product, 1
 	})[0]
 	openCustomer(u, customer)
-	name := get[struct{ Name string }](t, s.url+"/v1/products:get?id="+url.QueryEscape(favourite)).Name
-	require.Equal(t, name, u.await(fmt.Sprintf(`visible('.likes .lists a').find(a => a.hash === %q)?.textContent`, "#/products/"+favourite)))
+	require.Equal(t, s.productName(t, favourite), u.await(fmt.Sprintf(`visible('.likes .lists a').find(a => a.hash === %q)?.textContent`, "#/products/"+favourite)))
 	u.tapAt(`visible('.orders summary')[0]`)
 	bought := u.await(`visible('.orders table a')[0]?.hash.split('/').pop()`)
 	require.Contains(t, s.buyers(0, s.yesterday()+1, func(line sale) bool { return line.product == bought }), customer)
