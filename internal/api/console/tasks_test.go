@@ -214,7 +214,6 @@ func (s *taskShop) buildAudience(t *testing.T, u *user) {
 	u.tap("New audience")
 	u.fill("Title", title)
 	u.pick("Add a condition", "Amount spent")
-	u.pick("Period", "at any time")
 	u.fill("Value", "1234")
 	u.await(`decodeURIComponent(location.hash).includes('1234')`)
 	u.tap("Save")
@@ -307,7 +306,8 @@ func (s *taskShop) sendList(t *testing.T, u *user) {
 
 	u.goTo("Audiences")
 	u.tap("About to leave")
-	u.pick("Consent", "Only with consent to e")
+	u.pick("Consent", "Only with consent to email")
+	u.reads("main h2", `^1 customer\b`)
 	u.tap("Download as CSV")
 	rows := u.downloadedTable()
 	require.Len(t, rows, 1)

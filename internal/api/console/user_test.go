@@ -59,7 +59,7 @@ const controls = `
 // await waits until the page has its data and a script returns something, which it returns as text.
 func (u *user) await(script string) string {
 	u.t.Helper()
-	poll := fmt.Sprintf(`(() => { %s; return String(document.querySelector('%s') && (%s) || '') })()`, controls, loaded, script)
+	poll := fmt.Sprintf(`(() => { %s; return String(document.querySelector('%s:not(:has([aria-busy=true]))') && (%s) || '') })()`, controls, loaded, script)
 	for end := time.Now().Add(pageTimeout); ; time.Sleep(100 * time.Millisecond) {
 		// The script fails while the browser replaces the document.
 		result, err := chromedp.Run(u.ctx, chromedp.Evaluate[string](poll))
