@@ -97,7 +97,7 @@ func TestLiftOfThreeNodes(t *testing.T) {
 		require.NoError(t, err)
 		delete(people, heldOut[10+i])
 	}
-	endDay(3)
+	endDay(4)
 	_, err = first.FlushWarehouse(ctx, &footfallv1.FlushWarehouseRequest{})
 	require.NoError(t, err)
 

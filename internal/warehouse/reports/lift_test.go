@@ -248,3 +248,38 @@ func TestPowerUsesLookAlikes(t *testing.T) {
 
 	require.Contains(t, s.Report("power", "days", "100").GetNotes()[0], "It is not known")
 }
+
+// TestLiftOfAMillion makes the report for a million customers on one node with little memory.
+func TestLiftOfAMillion(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	s := reportstest.NewShop(t, newYear, withCampaigns(&footfallv1.Campaign{Name: "spring", Holdout: .1, WindowDays: 28}),
+		func(o *reports.Options) { o.Memory = 256 << 20 })
+	start := newYear.AddDate(0, 0, -30)
+	var people []reportstest.Participant
+	for number := range 10 {
+		var orders []warehouse.Order
+		var assignments []warehouse.Assignment
+		for i := range 100_000 {
+			id := fmt.Sprintf("customer-%d-%d@example.com", number, i)
+			before, after := int64(100+(i*7919+number)%50_021), int64(i*i%200_003*(i%3)) // in cents
+			group := "treated"
+			if i%10 == 0 {
+				group = "held_out"
+			}
+			assignments = append(assignments, warehouse.Assignment{CustomerID: id, CampaignID: "spring", Group: group, Time: start})
+			for days, cents := range map[int]int64{-20: before, 5: after} {
+				at := start.AddDate(0, 0, days)
+				orders = append(orders, warehouse.Order{
+					CustomerID: id, EventID: fmt.Sprint(days), Time: at, Day: int32(at.Unix() / 86_400), Amount: 100 * cents, Counts: cents > 0,
+				})
+			}
+			people = append(people, reportstest.Participant{Treated: group == "treated", Before: float64(before) / 100, After: float64(after) / 100})
+		}
+		file := warehouse.File{Log: "test", Epoch: 1, Number: number + 1}
+		_, err := warehouse.Orders.Write(t.Context(), s.Warehouse, file, orders)
+		require.NoError(t, err)
+		_, err = warehouse.Assignments.Write(t.Context(), s.Warehouse, file, assignments)
+		require.NoError(t, err)
+	}
+	reportstest.RequireLift(t, people, len(people), s.Report("lift", "campaign", "spring"))
+}
