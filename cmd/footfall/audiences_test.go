@@ -44,6 +44,8 @@ func TestAudiences(t *testing.T) {
 	require.Regexp(t, `spenders +1  Spenders +saved`, run("audiences").out)
 	require.Regexp(t, `spenders +20.*  a new rule  spend 200`, run("customer", "bob").out)
 
+	t.Run("campaigns", func(t *testing.T) { checkCampaigns(t, addr) })
+
 	file := filepath.Join(t.TempDir(), "audiences.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("audiences:\n  - {name: a, where: purchases > 1}\n  - {name: b, where: purchases >}"), 0o600))
 	require.Contains(t, run("audiences", "save", "--file", file).err, "b: where: line 1, column 12: ")

@@ -12,6 +12,7 @@ import (
 
 	"footfall/cmd/footfall/internal/audiences"
 	"footfall/cmd/footfall/internal/auth"
+	"footfall/cmd/footfall/internal/campaigns"
 	"footfall/cmd/footfall/internal/cli"
 	"footfall/cmd/footfall/internal/cluster"
 	"footfall/cmd/footfall/internal/customers"
@@ -102,7 +103,7 @@ Try it: 'footfall demo' starts one node and replays real retail data into it.`,
 	)
 	add(groupQuery,
 		customers.NewShowCommand(app), customers.NewListCommand(app), customers.NewRecommendCommand(app),
-		audiences.NewCommand(app), shop.NewCommand(app),
+		audiences.NewCommand(app), campaigns.NewCommand(app), shop.NewCommand(app),
 		products.NewCommand(app), report.NewCommand(app), features.NewCommand(app), models.NewTrainCommand(app),
 		models.NewCommand(app),
 	)

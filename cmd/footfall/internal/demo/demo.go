@@ -47,6 +47,7 @@ func NewCommand(app *cli.App) *cobra.Command {
 		Long: `Try Footfall. The demo starts a node, replays 45 weeks of 2,469 households of a grocery chain into it, and
 prints a summary with customers to look at. It moves the data by whole weeks, so that they reach up to now. It
 also saves the model scores of a Sunday four weeks ago, and shows how well they predicted what happened.
+On that Sunday it starts a campaign with half of the buyers held out. Its effect is simulated, and labelled so.
 
 While the demo runs, the shop keeps selling the next five weeks of the data in real time, and then repeats them.
 These orders are spread evenly over each day, so that there are some at any hour.
@@ -364,10 +365,13 @@ func (d *demo) replayHistory(ctx context.Context) error {
 					return err
 				}
 			}
-			if day == sunday {
-				return d.captureScores(ctx)
+			if day != sunday {
+				return nil
 			}
-			return nil
+			if err := d.captureScores(ctx); err != nil {
+				return err
+			}
+			return d.startCampaign(ctx)
 		},
 	})
 	if err != nil {
@@ -413,17 +417,8 @@ func (d *demo) captureScores(ctx context.Context) error {
 	if d.state.Scores != nil {
 		return nil
 	}
-	// The log has the end of the Sunday, but GetCluster reports only the days that the shards have
-	// processed.
-	if err := d.WaitIdle(ctx, d.client, false); err != nil {
+	if now, err := d.isEndOfSunday(ctx); err != nil || !now {
 		return err
-	}
-	cluster, err := d.client.GetCluster(ctx, &footfallv1.GetClusterRequest{})
-	if err != nil {
-		return err
-	}
-	if cluster.GetLastTick() != d.state.Sunday {
-		return nil
 	}
 	if err := d.WaitIdle(ctx, d.client, true); err != nil {
 		return err
@@ -447,6 +442,17 @@ func (d *demo) captureScores(ctx context.Context) error {
 	}
 	d.state.Scores = scores
 	return d.saveState()
+}
+
+// isEndOfSunday reports whether the Sunday is the last day that has ended on the node.
+func (d *demo) isEndOfSunday(ctx context.Context) (bool, error) {
+	// The log has the end of the Sunday, but GetCluster reports only the days that the shards have
+	// processed.
+	if err := d.WaitIdle(ctx, d.client, false); err != nil {
+		return false, err
+	}
+	cluster, err := d.client.GetCluster(ctx, &footfallv1.GetClusterRequest{})
+	return cluster.GetLastTick() == d.state.Sunday, err
 }
 
 // getCustomers fetches customers in batches, and omits unknown IDs.

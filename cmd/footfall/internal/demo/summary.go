@@ -439,6 +439,7 @@ func (d *demo) printNextSteps(id string) error {
 		{"http://" + d.http + "/", "the console of this node"},
 		{"bin/footfall report rfm" + node, "who the best customers are, and who is about to leave; docs/guides/customer-reports.md has more reports"},
 		{"bin/footfall customer " + id + " --products" + node, "what a customer likes; 'footfall recommend' says what they will buy"},
+		{"bin/footfall report lift --campaign " + campaignName + node, "whether a campaign worked; the effect of this one is simulated"},
 		{"http://" + d.http + "/v1/customers/" + url.PathEscape(id), "a customer as JSON"},
 		{"http://" + d.http + "/metrics", "the metrics for Prometheus"},
 		{"bin/footfall cluster shards" + node, "all shards with owner, state and load"},

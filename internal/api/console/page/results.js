@@ -82,12 +82,12 @@ function describe({columns, rows}) {
 export function periodOf({parameters: {from}, as_of: to}) { return from ? `${fullDay(from)} to ${fullDay(to)}` : `up to ${fullDay(to)}` }
 
 // withDays writes the dates in a note as the page does.
-const withDays = note => note.replace(/(?<![\w"-])(19|20)\d\d-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])(?![\w"-])/g, fullDay);
+export const withDays = note => note.replace(/(?<![\w"-])(19|20)\d\d-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])(?![\w"-])/g, fullDay);
 
 const moment = time => `${fullDay(time)}, ${clock(time)}`;
 
 // gaps warns that a report is incomplete.
-function gaps({stale, complete_until: until, missing: shards}) {
+export function gaps({stale, complete_until: until, missing: shards}) {
   return [stale && el('p', {className: 'problem', role: 'alert'}, until
     ? `These numbers hold as of ${moment(until)}. Later orders are not in them yet: reload the page in a minute.`
     : 'These numbers are incomplete. Some orders are not in them yet: reload the page in a minute.'), missing(shards)].filter(Boolean);
