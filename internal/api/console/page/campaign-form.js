@@ -1,5 +1,5 @@
 // The form that starts a campaign. While the user chooses, it says what size of effect the audience can show.
-import {call, confirmed, el, go, nameOf, number, path, period, plural, problem, table} from './common.js';
+import {call, confirmed, el, freeName, go, number, path, period, plural, problem, table} from './common.js';
 import {choice} from './pickers.js';
 import {gaps} from './results.js';
 
@@ -10,7 +10,7 @@ const fallbackHoldout = 10;
 export async function newCampaign(query, signal) {
   const [{audiences}, {destinations}, {kinds}, {campaigns, frequency_cap: cap}] = await Promise.all(['audiences', 'destinations', 'names', 'campaigns'].map(name => call(`v1/${name}`, {signal})));
   const purposes = [...new Set([...kinds.consent?.names ?? [], ...destinations.map(d => d.purpose).filter(Boolean)])];
-  const taken = new Set([...campaigns.map(c => c.name), ...kinds.received?.names ?? []]);
+  const taken = [...campaigns.map(c => c.name), ...kinds.received?.names ?? []];
 
   // field returns a control with its label, a hint, and a place for its error.
   const field = (label, control, hint = '') => {
@@ -87,13 +87,13 @@ export async function newCampaign(query, signal) {
     try {
       for (let awaited; !holdout.value && awaited !== estimated;) await (awaited = estimated); // a choice meanwhile starts another estimate
       const body = {
-        name: freeName(nameOf(title.value, 'campaign'), taken), title: title.value.trim(), audience: audience.value, participants: participants.value,
+        name: freeName(title.value, taken, 'campaign'), title: title.value.trim(), audience: audience.value, participants: participants.value,
         destination: destination.value, purpose: purpose.value, holdout: percent() / 100, days: Number(days.value), window_days: measuredDays(),
       };
       const who = isOpen() ? 'Customers who enter' : `Up to ${plural(chosenAudience()?.customers ?? 0, 'customer')} of`;
       if (body.destination && !await confirmed(`Send to ${body.destination}?`,
         `${who} “${chosenAudience()?.title || body.audience}” will be sent at once, with ${percent()}% held out. Sends cannot be taken back.`, 'Start sending')) return;
-      taken.add(body.name); // if somebody else has taken it, the next attempt has another
+      taken.push(body.name); // if somebody else has taken it, the next attempt has another
       await call('v1/campaigns', {method: 'POST', body, signal});
       go(`#/${path('campaigns', body.name)}`);
     } catch (err) {
@@ -113,13 +113,6 @@ export async function newCampaign(query, signal) {
 
 // getsEntries reports whether a destination gets an audience's ordinary transitions, which include the held-out customers.
 const getsEntries = ({audiences, causes}, audience) => (!audiences.length || audiences.includes(audience)) && causes.join() !== 'campaign';
-
-// freeName adds a number to a name that is taken.
-function freeName(name, taken) {
-  let free = name;
-  for (let n = 2; taken.has(free); n++) free = `${name.slice(0, 58)}_${n}`;
-  return free;
-}
 
 function describeEstimate(report, isOpen) {
   const [headline, ...notes] = report.notes, rise = lift => lift ? `+${number(100 * lift)}%` : '–';

@@ -192,6 +192,14 @@ export function span(seconds) {
 export const period = days => days % 91 === 0 ? plural(days / 91 * 3, 'month') : days > 7 && days % 7 === 0 ? plural(days / 7, 'week') : plural(days, 'day');
 export const ago = time => time ? `${span((Date.now() - new Date(time)) / 1000)} ago` : 'never';
 
+// freeName makes a name that is not taken from a title: “Über 200 €” becomes uber_200, or uber_200_2.
+export function freeName(title, taken, fallback) {
+  const stem = title.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase().replace(/[^a-z0-9]+/g, '_').replace(/^[_\d]+|_+$/g, '').slice(0, 58) || fallback;
+  let name = stem;
+  for (let n = 2; taken.includes(name); n++) name = `${stem}_${n}`;
+  return name;
+}
+
 // --- Meters and tables --------------------------------------------------------------------------------------------------
 
 // meter shows a share as a bar of the given length.
