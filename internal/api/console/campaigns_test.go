@@ -35,6 +35,7 @@ func TestCampaigns(t *testing.T) {
 		t.Helper()
 		b.do(t, chromedp.EmulateViewport(360, 740, chromedp.EmulateMobile))
 		b.checkPhone(t)
+		b.checkPage(t)
 		b.do(t, chromedp.EmulateViewport(1200, 860))
 	}
 	require.Contains(t, call("PUT", "v1/audiences/buyers", `{where: 'purchases > 0'}`), `"name":"buyers"`)

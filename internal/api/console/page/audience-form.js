@@ -1,6 +1,6 @@
 // The form that creates, changes and deletes an audience.
 import {ruleBuilder} from './builder.js';
-import {call, el, path, plural, share} from './common.js';
+import {call, el, freeName, path, plural, share} from './common.js';
 
 // audienceForm returns a form for the audience saved, which has no name if it is new.
 //   element        the form
@@ -80,12 +80,9 @@ export function audienceForm({saved, query, signal, onchange, onsave}) {
   return {element: form, rule, isSaved: () => !isNew && rule() === saved.where.trim(), count};
 }
 
-// unusedName makes the name of a new audience from its title: “Über 200 €” becomes uber_200.
+// unusedName makes the name of a new audience from its title.
 async function unusedName(title, signal) {
   const {audiences} = await call('v1/audiences', {signal});
   if (audiences.some(a => a.title === title)) throw new Error('There is already an audience with this title.');
-  const stem = title.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase().replace(/[^a-z0-9]+/g, '_').replace(/^[_\d]+|_+$/g, '').slice(0, 60) || 'audience';
-  let name = stem;
-  for (let n = 2; audiences.some(a => a.name === name); n++) name = `${stem}_${n}`;
-  return name;
+  return freeName(title, audiences.map(a => a.name), 'audience');
 }
