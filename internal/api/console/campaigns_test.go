@@ -52,7 +52,7 @@ func TestCampaigns(t *testing.T) {
 	b.click(t, `//button[.="Start the campaign"]`)
 	b.sees(t, "Flyer")
 	require.Equal(t, "#/campaigns/flyer_2", eval[string](t, b, `location.hash`), "the other tool's events must not count for it")
-	shows(`Cannot tell yet.*Left out: no consent[^\d]*40\b`)
+	shows(`Left out: no consent[^\d]*40\b.*Cannot tell yet`)
 	treated := b.text(t, "tbody td")
 	b.click(t, `//button[.="Download the treated"]`)
 	shows(`Saved ` + treated + ` customers`)

@@ -120,7 +120,8 @@ function describeEstimate(report, isOpen) {
   if (isOpen) notes.unshift('This is for today’s members. The more customers enter, the smaller the effect that shows.');
   return [
     ...gaps(report), el('p', {className: 'remark'}, headline),
-    rows.length > 0 && table('The smallest effect that shows, by the size of the holdout', [
+    rows.length > 0 && el('h3', {}, 'The smallest rise that shows, by the size of the holdout'),
+    rows.length > 0 && table('Holdouts', [
       ['Holdout', row => el('span', {}, `${number(100 * row.holdout)}%`, el('span', {className: 'why'}, row.advice ?? ''))],
       ['Treated', row => number(row.treated), 'n wide'], ['Held out', row => number(row.held_out), 'n'],
       ['Spend', row => rise(row.spend_lift), 'n'], ['Buyers', row => rise(row.buyers_lift), 'n'],

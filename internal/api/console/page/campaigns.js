@@ -3,7 +3,7 @@ import {call, confirmed, day, el, missing, number, path, plural, problem, repeat
 import {newCampaign} from './campaign-form.js';
 import {liftResult} from './lift.js';
 import {downloadButton, listAddress} from './list.js';
-import {briefly, footer, run} from './results.js';
+import {briefly, run} from './results.js';
 
 export async function showCampaigns({args: [name], query, signal}) {
   await shop();
@@ -23,7 +23,7 @@ async function all(signal) {
     const answer = await call('v1/campaigns', {signal}), {campaigns} = answer;
     update(own, missing(campaigns[0]?.counts.missing_shards), campaigns.length ? table('Campaigns', [
       ['Campaign', c => [campaignLink(c.name, c.title), el('span', {className: 'why'}, `${fullDay(c.started)} to ${fullDay(c.ends)}`, c.simulated_effect ? ' · its effect is simulated' : '')]],
-      ['State', stateOf], ['Treated', c => number(c.counts.treated), 'n'], ['Held out', c => number(c.counts.held_out), 'n'],
+      ['State', stateOf], ['Treated', c => number(c.counts.treated), 'n wide'], ['Held out', c => number(c.counts.held_out), 'n wide'],
     ], campaigns)
       : el('p', {className: 'empty'}, 'No campaigns yet. A campaign addresses an audience and holds out a random share of it, so that you learn what it really earned.'));
     return answer;
@@ -75,7 +75,7 @@ async function one(name, signal) {
   const [{campaigns}, {audiences}] = await Promise.all([call('v1/campaigns', {signal}), call('v1/audiences', {signal})]);
   let campaign = campaigns.find(c => c.name === name);
   const result = el('section', {className: 'stack lift'});
-  const show = report => update(result, ...liftResult(report), ...footer(report));
+  const show = report => update(result, ...liftResult(report));
   const loadResult = () => run('lift', {campaign: name}, result, signal).then(show, err => update(result, problem(err)));
   if (!campaign) {
     await briefly(loadResult());
@@ -107,11 +107,14 @@ async function one(name, signal) {
   if (!campaign.counts.assigning) await briefly(loadResult());
   repeat(2, signal, async () => draw(await call(address, {signal})));
   repeat(resultSeconds, signal, async () => campaign.counts.assigning || show(await call(`v1/reports/lift?${new URLSearchParams({campaign: name})}`, {signal})));
+  const parts = [result, el('div', {className: 'columns'}, el('section', {className: 'stack'}, el('h2', {}, 'Customers'), groups, files), el('section', {}, el('h2', {}, 'Settings'), settings))];
+  // On its first day, a campaign needs its download more than its result.
+  if (campaign.state === 'running' && !campaign.destination && Date.now() - new Date(campaign.started) < 86400e3) parts.reverse();
   return [
     el('div', {className: 'title'}, el('h1', {}, campaign.title || name), el('div', {className: 'buttons'}, state, stop)),
     campaign.simulated_effect !== 0 && el('p', {className: 'caution'}, el('b', {}, 'Simulated effect. '),
-      `The customers, their orders and the random split are real, but nobody got anything. To show how a result looks, it changes the spend of the treated by ${share(campaign.simulated_effect)}.`),
-    trouble, result, el('div', {className: 'columns'}, el('section', {className: 'stack'}, el('h2', {}, 'Customers'), groups, files), el('section', {}, el('h2', {}, 'Settings'), settings)),
+      `The customers, their orders and the random split are real, but nobody got anything. To show how a result looks, this page changes the spend of the treated by ${share(campaign.simulated_effect)}.`),
+    trouble, ...parts,
   ].filter(Boolean);
 }
 

@@ -1,6 +1,6 @@
 // The report lift of one campaign: its verdict, and each effect with its interval.
 import {el, money, number} from './common.js';
-import {gaps, withDays} from './results.js';
+import {gaps, moment, withDays} from './results.js';
 
 const tones = {'It worked': 'better', 'It did harm': 'worse', 'Not valid': 'worse'};
 const isKnown = value => value !== null && value !== undefined;
@@ -21,6 +21,7 @@ export function liftResult(report) {
     effects.length > 0 && el('div', {className: 'effects'}, effects),
     el('dl', {className: 'figures'}, reach.map(([label, measure]) => el('div', {}, el('dt', {}, label), el('dd', {}, number(row(measure).treated))))),
     el('ul', {className: 'why stack'}, report.notes.filter(note => note !== headline).map(note => el('li', {}, withDays(note)))),
+    report.complete_until && el('p', {className: 'why'}, `With all orders received up to ${moment(report.complete_until)}.`),
   ];
 }
 

@@ -84,7 +84,7 @@ export function periodOf({parameters: {from}, as_of: to}) { return from ? `${ful
 // withDays writes the dates in a note as the page does.
 export const withDays = note => note.replace(/(?<![\w"-])(19|20)\d\d-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])(?![\w"-])/g, fullDay);
 
-const moment = time => `${fullDay(time)}, ${clock(time)}`;
+export const moment = time => `${fullDay(time)}, ${clock(time)}`;
 
 // gaps warns that a report is incomplete.
 export function gaps({stale, complete_until: until, missing: shards}) {
