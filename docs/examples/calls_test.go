@@ -259,6 +259,7 @@ var placeholders = strings.NewReplacer(
 	"/customers/{customer_id}", "/customers/900", "/customers/{id}", "/customers/900", "/customers:get", "/customers:get?id=900",
 	"/products/{product_id}", "/products/1127831", "/products:get", "/products:get?id=1127831",
 	"/reports/{name}", "/reports/rfm", "/audiences/{name}", "/audiences/about_to_leave",
+	"/campaigns/{name}", "/campaigns/"+demoCampaign, "campaign=NAME", "campaign="+demoCampaign,
 	"{model}", "churn_risk", "MODEL", "churn_risk", "{version}", "1", "[", "", "]", "",
 )
 

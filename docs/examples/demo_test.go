@@ -43,6 +43,7 @@ func TestDemo(t *testing.T) {
 	t.Run("segments", d.checkSegments)
 	t.Run("trends", d.checkTrends)
 	t.Run("quality", d.checkQuality)
+	t.Run("campaign", d.checkCampaign)
 
 	_, err := footfallv1.NewAdminServiceClient(d.conn).SetRules(t.Context(), &footfallv1.SetRulesRequest{AddCustom: []string{"Email Opened"}})
 	require.NoError(t, err)
@@ -50,6 +51,7 @@ func TestDemo(t *testing.T) {
 	examples := findExamples(t, d.today())
 	t.Run("expressions", func(t *testing.T) { d.checkExpressions(t, examples) })
 	t.Run("routes", func(t *testing.T) { d.checkRoutes(t, examples) })
+	d.checkFootfall(t, strings.Fields("campaigns start winback --audience about_to_leave"), "") // the examples name it
 	t.Run("commands", func(t *testing.T) { d.checkCommands(t, examples) })
 }
 
@@ -223,6 +225,29 @@ func (d *demo) checkQuality(t *testing.T) {
 	}
 	require.Positive(t, estimated["redemption"])
 	require.Less(t, estimated["redemption"], estimated["churn_risk"])
+}
+
+const demoCampaign = "simulated_coupon"
+
+// The demo's campaign shows its effect, and says that it is simulated. The check adds the campaign's
+// receipts to the demo's events.
+func (d *demo) checkCampaign(t *testing.T) {
+	campaign, err := footfallv1.NewCampaignServiceClient(d.conn).GetCampaign(t.Context(), &footfallv1.GetCampaignRequest{Name: demoCampaign})
+	require.NoError(t, err)
+	require.Equal(t, "ended", campaign.GetState())
+	treated := d.list(t.Context(), t, map[string][]string{"where": {campaign.GetTreatedRule()}})
+	require.InDelta(t, 1225, len(treated), 150)
+	for id := range treated {
+		receipt := &footfallv1.Event_CampaignReceived{CampaignReceived: &footfallv1.CampaignReceived{CampaignId: demoCampaign}}
+		d.events = append(d.events, &footfallv1.Event{CustomerId: id, Time: campaign.GetStarted(), Kind: receipt})
+	}
+	var report struct {
+		Rows  []struct{ Lift float64 }
+		Notes []string
+	}
+	d.getJSON(t.Context(), t, "/v1/reports/lift?campaign="+demoCampaign, &report)
+	require.InDelta(t, .2, report.Rows[0].Lift, .16) // five standard errors of the random split
+	require.Contains(t, strings.Join(report.Notes, " "), "Simulated")
 }
 
 func (d *demo) checkFeedHasRecentTransitions(t *testing.T) {

@@ -3,7 +3,7 @@ title: Did the campaign work?
 description: >-
   The extra spend and the extra buyers of a campaign: its treated customers against its holdout. The range allows a look every day.
   A campaign without a holdout shows only its reach and redemptions.
-example: --campaign spring_coupon
+example: --campaign winback
 position: 75
 parameters:
   - {name: campaign, type: text, description: the name or campaign_id, default: a list of all campaigns}
