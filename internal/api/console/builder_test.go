@@ -143,7 +143,9 @@ func TestBuilder(t *testing.T) {
 		b.pickName(t, "em", "email")
 		const rule = `orders.product("t1").within(days(60)).count() > 0 && (orders.spend() >= 100 || consent("email"))`
 		shows(t, rule, two)
+		b.do(t, chromedp.EmulateViewport(360, 740, chromedp.EmulateMobile))
 		b.checkPhone(t)
+		b.do(t, chromedp.EmulateViewport(1200, 860))
 		b.click(t, `//button[.="Save"]`)
 		b.sees(t, "Tea")
 		b.becomes(t, `document.querySelector('.token span')?.textContent`, "Green tea")
