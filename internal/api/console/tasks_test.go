@@ -284,6 +284,7 @@ func (s *taskShop) didCampaignWork(t *testing.T, u *user) {
 	u.tap("New campaign")
 	u.fill("Title", fmt.Sprint("Come back ", time.Now().Unix()))
 	u.pick("Audience", "About to leave")
+	u.pick("Consent", "Not checked")
 	u.tap("Start the campaign")
 	require.Contains(t, u.reads("h2.verdict", "."), "Cannot tell yet")
 }
