@@ -229,7 +229,9 @@ func TestCampaignChecksBeforeSending(t *testing.T) {
 	require.EqualValues(t, 2, counts.GetMerged())
 
 	s.replay("mail")
-	s.await(func(d *footfallv1.Destination) bool { return int(d.GetDelivered()) == 2*len(want) && d.GetWaiting() == 0 })
+	s.await(func(d *footfallv1.Destination) bool {
+		return int(d.GetDelivered()) == 2*len(want) && d.GetWaiting() == 0
+	})
 	require.Equal(t, want, s.sent("spring"))
 
 	_, err = s.node.FlushWarehouse(t.Context(), &footfallv1.FlushWarehouseRequest{Wait: true})
@@ -288,7 +290,9 @@ func TestCampaignForEntrants(t *testing.T) {
 	}
 	require.Len(t, s.list(`"reachable" in audiences`), 68)
 	s.add("last", 8, true)
-	s.awaitCounts("welcome", func(c *footfallv1.CampaignCounts) bool { return considers(69)(c) && len(c.GetSuppressed()) == 0 && allReceived(c) })
+	s.awaitCounts("welcome", func(c *footfallv1.CampaignCounts) bool {
+		return considers(69)(c) && len(c.GetSuppressed()) == 0 && allReceived(c)
+	})
 	s.awaitDrained()
 	require.Equal(t, s.list(`treated("welcome")`), s.sent("welcome"))
 	for id, calls := range s.sends["welcome"] {
@@ -343,6 +347,25 @@ func TestCampaignAfterRebuild(t *testing.T) {
 	for id, calls := range s.sends["sent"] {
 		require.Len(t, calls, 1, id)
 	}
+}
+
+// A shard with more members than one search keeps, most of them passivated, assigns each one.
+func TestCampaignOfLargeAudience(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	s, c := newCampaignShop(t), testConfig(t.TempDir())
+	c.Shards, c.AudiencesFile, c.CheckpointInterval, c.CustomerMemory = 1, reachableAudience(t), time.Second, 8<<20
+	s.node = startNode(t, c)
+	s.conn = s.node.conn
+	for part := range 14 {
+		s.add(fmt.Sprint("c", part, "-"), 5000, part > 0)
+	}
+	began := time.Now()
+	s.begin(&footfallv1.Campaign{Name: "letter", Purpose: "email", Holdout: 0.1})
+	counts := s.awaitCounts("letter", allReceived)
+	t.Logf("70,000 members in %v", time.Since(began))
+	require.EqualValues(t, 65_000, counts.GetTreated()+counts.GetHeldOut())
+	require.InDelta(t, 6500, counts.GetHeldOut(), 500)
+	require.Equal(t, map[string]uint64{"no_consent": 5000}, counts.GetSuppressed())
 }
 
 // TestCampaignsOfKilledNode kills a node while campaigns assign and send. Nobody changes group, no

@@ -79,6 +79,12 @@ func (s *Service) Check(ctx context.Context, t *footfallv1.Transition) (reason s
 	return "", nil
 }
 
+// WasReceived reports whether the customer is known to have received the campaign of a transition.
+func (s *Service) WasReceived(ctx context.Context, t *footfallv1.Transition) bool {
+	a, err := s.o.Host.Ask(ctx, t.GetRecordId())
+	return err == nil && hasReceived(a.Record, t.GetCampaign())
+}
+
 // Received appends campaign_received for a campaign's transition that a destination has accepted.
 // It is safe to repeat.
 func (s *Service) Received(ctx context.Context, t *footfallv1.Transition) error {

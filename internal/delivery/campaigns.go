@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/cenkalti/backoff/v5"
@@ -18,6 +19,8 @@ type Campaigns interface {
 	Replaces(destination string, t *footfallv1.Transition) bool
 	// Check returns the reason for suppressing a campaign's transition, or "".
 	Check(ctx context.Context, t *footfallv1.Transition) (reason string, err error)
+	// WasReceived reports whether the customer has received the campaign of a transition.
+	WasReceived(ctx context.Context, t *footfallv1.Transition) bool
 	// Received records that a destination has accepted a campaign's transition.
 	Received(ctx context.Context, t *footfallv1.Transition) error
 }
@@ -74,6 +77,29 @@ func (w *worker) checkCampaign(ctx context.Context, t *footfallv1.Transition) er
 		return suppression(reason)
 	}
 	return err
+}
+
+// skipCampaign finishes a campaign's transition that needs no call, and reports whether it did. So
+// the rest of a stopped campaign does not wait for the destination's limits, and a crash repeats only
+// the calls that were in flight.
+func (w *worker) skipCampaign(ctx context.Context, t *footfallv1.Transition) bool {
+	if t.GetCampaign() == "" {
+		return false
+	}
+	state := w.d.currentState()
+	replayed := state.GetReplay() > 0 && t.GetTime().AsTime().UnixMilli() >= state.GetReplaySinceMs()
+	w.mu.Lock()
+	maybeSent := t.GetSequence() <= w.position.GetMaybeSent()
+	w.mu.Unlock()
+	if maybeSent && !replayed && w.d.campaigns.WasReceived(ctx, t) {
+		w.markDelivered(t)
+		return true
+	}
+	reason, suppressed := errors.AsType[suppression](w.checkCampaign(ctx, t))
+	if suppressed {
+		w.suppress(t, reason)
+	}
+	return suppressed
 }
 
 // noteReceived records that the destination has accepted a transition, if a campaign has sent it. It

@@ -40,7 +40,7 @@ type attempt struct {
 
 // deliver sends a transition, suppresses it, or sets it aside. It returns false if ctx ends first.
 func (w *worker) deliver(ctx context.Context, t *footfallv1.Transition) bool {
-	if w.skipSuppressed(t) {
+	if w.skipSuppressed(t) || w.skipCampaign(ctx, t) {
 		return true
 	}
 	var attempts uint32
