@@ -28,7 +28,7 @@ type permit struct {
 }
 
 // permitCall waits until the owner of a shard, which enforces the limits of destinations, allows a
-// call. The results are those of Delivery.Permit.
+// call. It returns what Delivery.Permit does.
 func (s *Audiences) permitCall(ctx context.Context, shard int, name string) (context.Context, func(time.Duration), error) {
 	for {
 		asking, cancel := context.WithCancel(ctx) // canceling it releases every permit

@@ -115,6 +115,31 @@ func TestBatchWithBadCustomer(t *testing.T) {
 	}
 }
 
+// erasedLate reports the customer bob as erased from the second question on.
+type erasedLate struct {
+	neverErased
+	asked *atomic.Int64
+}
+
+func (c erasedLate) Erasures(_ int, ids []string) ([]uint64, error) {
+	marks := make([]uint64, len(ids))
+	if i := slices.Index(ids, "bob"); i >= 0 && c.asked.Add(1) > 1 {
+		marks[i] = 1
+	}
+	return marks, nil
+}
+
+// A customer who is erased while the batch is prepared is not sent.
+func TestEraseDuringBatch(t *testing.T) {
+	r, _ := receiveBatches(t, func([]string) int { return http.StatusOK })
+	d := r.destination("crm")
+	d.Batch = 2
+	o := own(t, openStore(t), 1, func(o *Options) { o.Customers, o.BatchWait = erasedLate{asked: new(atomic.Int64)}, time.Hour }, d)
+	commitRounds(o, 0, 0, 0, 1, "ann", "bob")
+	r.awaitAll(t, 1, "ann")
+	require.Empty(t, r.got("bob"))
+}
+
 // A wrong key is an outage: the customers wait, and none is set aside.
 func TestBatchWithWrongKey(t *testing.T) {
 	var repaired atomic.Bool
@@ -163,7 +188,7 @@ func TestConnections(t *testing.T) {
 		running++
 		peak = max(peak, running)
 		mu.Unlock()
-		time.Sleep(time.Millisecond) // so that calls overlap
+		time.Sleep(time.Millisecond) //nolint:forbidigo // a slow receiver, so that calls overlap
 		mu.Lock()
 		defer mu.Unlock()
 		running--

@@ -22,7 +22,7 @@ func TestRate(t *testing.T) {
 		for i := range arrived {
 			calls.Go(func() {
 				assert.True(t, l.enter(t.Context()))
-				time.Sleep(time.Duration(i%7) * 2 * time.Second)
+				time.Sleep(time.Duration(i%7) * 2 * time.Second) //nolint:forbidigo // the clock is simulated
 				arrived[i] = time.Since(start)
 				l.leave(0)
 			})

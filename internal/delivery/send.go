@@ -8,6 +8,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 	"golang.org/x/sync/errgroup"
 
+	"footfall/actors/audiences"
 	"footfall/messages/footfallv1"
 )
 
@@ -178,12 +179,38 @@ func (d *destination) prepare(ctx context.Context, all []*attempt) (ready []*att
 			a.message, a.err = d.complete(a.message, t)
 		}
 	})
+	if len(all) > 1 {
+		d.recheckErasures(all)
+	}
 	for _, a := range all {
 		if a.err == nil {
 			ready = append(ready, a)
 		}
 	}
 	return ready
+}
+
+// recheckErasures fails the attempts whose customers were erased while the rest of their batch was
+// screened, which may have to load customers from the store. Their retries screen them again.
+func (d *destination) recheckErasures(all []*attempt) {
+	byShard := map[int][]*attempt{}
+	for _, a := range all {
+		if a.err == nil && a.message.GetCause() != audiences.Erase.String() {
+			byShard[a.worker.log.shard] = append(byShard[a.worker.log.shard], a)
+		}
+	}
+	for shard, attempts := range byShard {
+		stored := make([]*footfallv1.Transition, len(attempts))
+		for i, a := range attempts {
+			stored[i] = a.stored
+		}
+		isErased, err := findErased(d.customers, shard, stored...)
+		for i, a := range attempts {
+			if err != nil || isErased[i] {
+				a.err = errNoResult
+			}
+		}
+	}
 }
 
 // testTimeout bounds how long a test waits for the limits of a destination.

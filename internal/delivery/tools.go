@@ -126,7 +126,9 @@ func klaviyoRequest(_ *Destination, batch []message) (string, any) {
 			"unique_id": m.GetId(), "time": m.GetTime().AsTime().Format(time.RFC3339), "properties": properties, "backfill": !startsFlows(m),
 		})
 		profile := resource("profile", object{"email": m.address, "properties": object{property: isEntry(m.Transition)}})
-		all[i] = resource("event-bulk-create", object{"profile": object{"data": profile}, "events": object{"data": []object{event}}})
+		all[i] = resource("event-bulk-create", object{
+			"profile": object{"data": profile}, "events": object{"data": []object{event}}, "backfill": !startsFlows(m),
+		})
 	}
 	return "/api/event-bulk-create-jobs", object{"data": resource("event-bulk-create-job", object{"events-bulk-create": object{"data": all}})}
 }

@@ -16,7 +16,7 @@ import (
 
 const testKey = "0123456789abcdef-us6"
 
-// Each request equals the one that the tool's Python SDK sends: klaviyo-api 25.0.0,
+// Each body equals the one that the tool's Python SDK sends: klaviyo-api 25.0.0,
 // mailchimp-marketing 3.0.80 and brevo-python 5.1.0.
 func TestMailTools(t *testing.T) {
 	type exchange struct {
@@ -26,6 +26,7 @@ func TestMailTools(t *testing.T) {
 	}
 	klaviyo := func(change, member string) string {
 		return `{"data": {"type": "event-bulk-create-job", "attributes": {"events-bulk-create": {"data": [{"type": "event-bulk-create", "attributes": {
+			"backfill": false,
 			"profile": {"data": {"type": "profile", "attributes": {"email": "ann@example.com", "properties": {"footfall_about_to_leave": ` + member + `}}}},
 			"events": {"data": [{"type": "event", "attributes": {
 				"metric": {"data": {"type": "metric", "attributes": {"name": "Footfall: ` + change + ` about_to_leave"}}}, "backfill": false,

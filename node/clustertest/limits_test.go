@@ -28,7 +28,7 @@ func TestLimitsOfDestinations(t *testing.T) {
 	var (
 		mu            sync.Mutex
 		running, peak int
-		arrivals      []time.Time
+		times         []time.Time
 		addresses     = map[string]bool{}
 	)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -41,9 +41,9 @@ func TestLimitsOfDestinations(t *testing.T) {
 		}
 		mu.Lock()
 		running++
-		peak, arrivals = max(peak, running), append(arrivals, time.Now())
+		peak, times = max(peak, running), append(times, time.Now())
 		mu.Unlock()
-		time.Sleep(10 * time.Millisecond) // so that calls would overlap
+		time.Sleep(10 * time.Millisecond) //nolint:forbidigo // a slow receiver, so that calls overlap
 		mu.Lock()
 		defer mu.Unlock()
 		running--
@@ -96,8 +96,8 @@ func TestLimitsOfDestinations(t *testing.T) {
 	await(each)
 	mu.Lock()
 	assert.Equal(t, 1, peak)
-	for i := range arrivals[20:] { // a lower bound, which a slow machine cannot break
-		assert.GreaterOrEqual(t, arrivals[i+20].Sub(arrivals[i]), time.Second)
+	for i := range times[20:] { // a lower bound, which a slow machine cannot break
+		assert.GreaterOrEqual(t, times[i+20].Sub(times[i]), time.Second)
 	}
 	mu.Unlock()
 

@@ -61,6 +61,7 @@ func TestDestinations(t *testing.T) {
 	require.NotContains(t, page, "hidden-token")
 	require.NotContains(t, page, secret)
 
+	b.checkAccessible(t)
 	repaired.Store(true)
 	b.click(t, `//button[.="Send a test"]`)
 	shows("crm accepted the test")
@@ -80,5 +81,6 @@ func TestDestinations(t *testing.T) {
 	b.checkPhone(t)
 	b.visit(t, "#/destinations")
 	b.checkPhone(t)
+	b.checkPage(t)
 	require.Empty(t, b.said())
 }

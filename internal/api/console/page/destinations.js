@@ -18,7 +18,10 @@ const reasons = {
 const fields = {email: 'e-mail address', new_products: 'new products to try'};
 const periods = [['the last hour', 1], ['the last day', 24], ['the last 7 days', 168]];
 
-const badge = ({state}) => el('span', {className: `state ${states[state][1]}`}, states[state][0]);
+function badge({state, failed}) {
+  const [label, look] = state === 'running' && +failed ? ['refusing', 'failed'] : states[state];
+  return el('span', {className: `state ${look}`}, label);
+}
 const onlyCampaigns = d => d.causes.join() === 'campaign';
 const commas = items => items.flatMap((item, i) => i ? [', ', item] : [item]);
 
@@ -38,7 +41,7 @@ function showAll(all, load, signal) {
     ['State', badge],
     ['Sent', d => number(+d.delivered), 'n wide'],
     ['Waiting', d => number(+d.waiting), 'n'],
-    ['Refused', d => el('span', {className: +d.failed ? 'bad' : ''}, number(+d.failed)), 'n'],
+    ['Refused', d => el('span', {className: +d.failed ? 'bad' : ''}, number(+d.failed)), 'n wide'],
   ], all)] : [el('p', {className: 'empty'}, 'No destination is connected yet. Until then, you can download any list of customers and upload it to your mail tool.')]);
   show(all);
   repeat(3, signal, async () => show(await load()));
@@ -129,7 +132,7 @@ async function showOne(d, load, signal) {
     el('div', {className: 'title'}, el('div', {className: 'buttons'}, el('h1', {}, d.name), heading), el('p', {className: 'buttons'}, test, pause)),
     outcome, status, refused, details,
     el('section', {className: 'stack'}, el('h2', {}, 'Replay'),
-      el('p', {}, 'If the receiver has lost data, send the changes again. Erased customers and customers without consent are left out.'),
+      el('p', {}, `If the receiver has lost data, send the changes again. Erased customers ${d.purpose ? 'and customers without consent ' : ''}are left out.`),
       el('p', {className: 'buttons'}, el('label', {}, 'Changes of ', period), replay)),
   ];
 }
@@ -140,7 +143,7 @@ function summary(d) {
   return [
     missing(d.missing),
     explanation ? el('p', {className: 'caution'}, explanation) : '',
-    d.last_error ? el('p', {className: isCurrent ? 'problem' : 'remark id'}, `Last error${d.last_error_time ? `, ${ago(d.last_error_time)}` : ''}: ${d.last_error}`) : '',
+    d.last_error ? el('p', {className: isCurrent ? 'problem' : 'caution'}, `Last error${d.last_error_time ? `, ${ago(d.last_error_time)}` : ''}: ${d.last_error}`) : '',
     el('dl', {className: 'figures'},
       figure('Sent', d.delivered, 'entries and exits'),
       figure('Waiting', d.waiting, +d.waiting && d.oldest_seconds ? `the oldest for ${span(d.oldest_seconds)}` : ''),
@@ -169,7 +172,7 @@ function settings(d) {
   ].filter(Boolean);
   const pairs = [
     ['Receiver', d.kind === 'rabbitmq' ? kinds.rabbitmq : `${kinds[d.kind]} at ${d.url.replace(/\/x+$/, '')}`],
-    ['Gets', onlyCampaigns(d) ? 'only campaigns' : ['campaigns, and customers who ', changes, ' ', ...audiences]],
+    ['Gets', onlyCampaigns(d) ? 'only campaigns' : el('p', {}, 'campaigns, and customers who ', changes, ' ', audiences)],
     ['Consent', d.purpose ? `only with consent to ${d.purpose}` : 'not checked'],
     ['Fields', chosen.map(name => fields[name] ?? name.replaceAll('_', ' ')).join(', ')],
     ['Limits', limits.join(', ') || 'none'],
