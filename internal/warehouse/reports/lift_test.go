@@ -241,10 +241,11 @@ func TestPowerUsesLookAlikes(t *testing.T) {
 	require.Equal(t, map[string]any{"holdout": .02, "treated": 392., "held_out": 8., "spend_lift": nil, "buyers_lift": nil, "advice": "chosen"}, rows[0])
 	half := rows[slices.IndexFunc(rows, func(row map[string]any) bool { return row["advice"] == "proposed" })]
 	require.InDelta(t, .5, half["holdout"], 0)
-	require.InEpsilon(t, (3.035+.8416)*math.Sqrt(3./100), half["spend_lift"], .002)
-	require.InEpsilon(t, (3.035+.8416)*math.Sqrt(3./100), half["buyers_lift"], .002)
+	plain := (3.035 + .8416) * math.Sqrt(3./100)
+	require.InEpsilon(t, plain*(1+plain/2), half["spend_lift"], .002)
+	require.InEpsilon(t, plain, half["buyers_lift"], .002)
 	require.Contains(t, r.GetNotes()[0], "can show no effect")
-	require.Equal(t, "Hold out 50% to see a rise in spend of about 67%.", r.GetNotes()[1])
+	require.Equal(t, "Hold out 50% to see a rise in spend of about 90%.", r.GetNotes()[1])
 
 	require.Contains(t, s.Report("power", "days", "100").GetNotes()[0], "It is not known")
 }

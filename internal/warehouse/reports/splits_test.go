@@ -281,8 +281,8 @@ func compareWithTeaTasting(t *testing.T, shoppers []shopper, cutOff time.Time, h
 	margin := got["high"].(float64) - got["difference"].(float64)
 	require.GreaterOrEqual(t, margin, 3.035*math.Abs(want["error"]))
 
-	// The estimate for a campaign that starts now fits the width of this interval.
-	power := s.Report("power", "holdout", "5")
-	t.Log(power.GetNotes())
-	require.InEpsilon(t, margin/want["treated"]*(3.035+.842)/3.035, reportstest.Rows(power)[0]["spend_lift"], .35)
+	// The estimate for a campaign that starts now fits the width of this interval, once the
+	// allowance for the effect's own variance is taken out.
+	estimate := reportstest.Rows(s.Report("power", "holdout", "5"))[0]["spend_lift"].(float64)
+	require.InEpsilon(t, margin/want["treated"]*(3.035+.842)/3.035, (math.Sqrt(1+4*.95*estimate)-1)/(2*.95), .35)
 }

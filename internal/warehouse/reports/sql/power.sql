@@ -2,7 +2,7 @@
 title: What can a campaign show?
 description: >-
   The smallest effect that a campaign for some customers can show, for several sizes of the holdout. The report lift finds an effect of
-  that size in four of five campaigns.
+  that size in roughly four of five campaigns.
 example: --where 'purchases > 0 && consent("email")' --holdout 20
 position: 76
 parameters:
@@ -74,7 +74,9 @@ CREATE MACRO detectable_lift(variance, n, share) AS CASE WHEN n * least(share, 1
 CREATE TABLE choices AS
 WITH lifts AS (
   SELECT percent, percent / 100 AS holdout, round(customers * holdout) AS held_out, customers - held_out AS treated,
-    detectable_lift(spend_variance, customers, holdout) AS spend_lift, detectable_lift(buyers_variance, customers, holdout) AS more_buyers,
+    -- Treated customers who spend more also vary more, which widens the interval.
+    detectable_lift(spend_variance, customers, holdout) AS plain_lift, plain_lift * (1 + (1 - holdout) * plain_lift) AS spend_lift,
+    detectable_lift(buyers_variance, customers, holdout) AS more_buyers,
     CASE WHEN buying * (1 + more_buyers) <= 1 THEN more_buyers END AS buyers_lift
   FROM (SELECT DISTINCT unnest([5, 10, 20, 50, $holdout]) AS percent) CROSS JOIN spread
 )
@@ -97,7 +99,7 @@ SELECT unnest([
       || coalesce(', and a rise in buyers of about ' || percent_text(c.buyers_lift), '') || '. A smaller effect will probably end as "Cannot tell yet".'
   END,
   CASE WHEN p.percent > $holdout THEN 'Hold out ' || p.percent || '% to see a rise in spend of about ' || percent_text(p.spend_lift) || '.' END,
-  CASE WHEN p.spend_lift > 0.1 THEN 'To see a rise of 10%, it takes about ' || count_text(round(customers * pow(p.spend_lift / 0.1, 2), -2), 'customer')
+  CASE WHEN p.spend_lift > 0.1 THEN 'To see a rise of 10%, it takes about ' || count_text(round(customers * pow(1.05 * p.plain_lift / 0.1, 2), -2), 'customer')
     || ', with half of them held out. A campaign for everybody who enters the audience collects customers over months.' END
 ]) AS note
 FROM spread CROSS JOIN choices c CROSS JOIN choices p WHERE c.chosen AND p.proposed;
