@@ -96,7 +96,7 @@ const operators = {
 // multiples are the variables that a value may be a multiple of, by its type.
 const periods = {cycle_days: 'the shop’s purchase cycle', horizon_days: 'the shop’s forecast period'};
 const multiples = {
-  duration: periods, days: {...periods, usual_gap: 'their usual gap'}, share: {shop_return_threshold: 'the shop’s threshold'},
+  duration: periods, days: {...periods, usual_gap: 'their usual gap'}, share: {shop_return_threshold: 'the shop’s threshold', shop_likely_threshold: 'the shop’s threshold for likely buyers'},
   money: {shop_order_value: 'the shop’s typical order', shop_top_spend: 'the spend of a top customer', usual_basket: 'their average order'},
 };
 // textComparisons have a label, the fields of the condition, and the kind of input. Those from “is set” on are for attributes only.

@@ -1,5 +1,5 @@
 // The list of customers that all pages share: its count, search, consent, columns, sorting, pages and download.
-import {ago, call, day, el, missing, money, number, plural, problem, request, saveFile, share, sleep, table, title, today, update, warnings} from './common.js';
+import {ago, call, chance, day, el, missing, money, number, plural, problem, request, saveFile, share, sleep, table, title, today, update, warnings} from './common.js';
 import {reasons} from './rule.js';
 
 const pageSize = 50;
@@ -34,7 +34,7 @@ function customerTable({customers, columns}, heading, isMain) {
   const customer = c => [el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('span', {className: 'why narrow'}, why(c))];
   return table('Customers', [
     ...columns.map(({name, type}, i) => [
-      heading(name, type), name === 'customer_id' ? customer : c => c.cells[i] ? formats[type](c.cells[i]) : '–', `${type === 'text' ? 'text' : 'n'}${isMain(name) ? '' : ' wide'}`,
+      heading(name, type), name === 'customer_id' ? customer : c => c.cells[i] ? (name === 'return_probability' ? chance : formats[type])(c.cells[i]) : '–', `${type === 'text' ? 'text' : 'n'}${isMain(name) ? '' : ' wide'}`,
     ]),
     ...customers.some(why) ? [['Why', why, 'why']] : [],
   ], customers);
