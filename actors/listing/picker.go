@@ -43,6 +43,9 @@ func NewPicker(req *Request) *Picker {
 	for _, c := range req.Columns {
 		p.cellNeeds |= needsOf(c.Value)
 	}
+	if req.EachRow != nil && req.Where == nil && req.Order != nil { // nobody is dropped after the first load
+		p.needs |= p.cellNeeds
+	}
 	if req.After != nil {
 		p.after = *req.After
 	}
@@ -131,7 +134,9 @@ func (p *Picker) Visit(r *Reader, id string, v fold.Value) {
 		at.Rank, at.Collation = rank(p.req, &r.facts, prospect)
 	}
 	if p.req.EachRow != nil {
-		r.Load(p.cellNeeds, id, v)
+		if p.needs == 0 || p.cellNeeds&^p.needs != 0 {
+			r.Load(p.cellNeeds, id, v)
+		}
 		p.cells = appendCells(p.cells[:0], p.req.Columns, &r.facts, prospect)
 		p.req.EachRow(at, p.cells)
 		return

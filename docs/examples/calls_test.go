@@ -157,6 +157,13 @@ func (d *demo) checkCurl(t *testing.T, args []string) {
 		var got customerList
 		require.NoError(t, json.Unmarshal([]byte(call(t)), &got))
 		require.Equal(t, address.Query().Get("limit"), strconv.Itoa(len(got.Customers)))
+	case path == "/v1/customers:export":
+		require.Regexp(t, `^email,country,spend\nann@example.com,DE,[\d.]+\n$`, call(t))
+	case path == "/v1/audiences/about_to_leave/comparison":
+		var got footfallv1.AudienceComparison
+		require.NoError(t, protojson.Unmarshal([]byte(call(t)), &got))
+		i := slices.IndexFunc(got.GetMeasures(), func(m *footfallv1.ComparedMeasure) bool { return m.GetExpression() == "return_probability" })
+		require.Less(t, got.GetMeasures()[i].GetMembers(), got.GetMeasures()[i].GetOthers())
 	case path == "/v1/products":
 		require.JSONEq(t, `{"changed": 2, "total": 92333}`, call(t))
 	case path == "/v1/audiences:test":
@@ -275,7 +282,7 @@ func (d *demo) checkRoutes(t *testing.T, e *examples) {
 			continue
 		}
 		t.Run(page, func(t *testing.T) {
-			if !strings.HasPrefix(path, "/v") {
+			if !strings.HasPrefix(path, "/v") || path == "/v1/customers:export" { // not JSON
 				require.NotEmpty(t, request(t.Context(), t, "http://"+d.http+path, ""))
 				return
 			}

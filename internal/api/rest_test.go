@@ -152,6 +152,8 @@ func TestErrorsByREST(t *testing.T) {
 		{"by query without an ID", "GET", "/v1/customers:get?at=2017-01-10T12:00:00Z", "", &scripted{}, 400, Error{"invalid_argument", "id: is required: /v1/customers:get?id=900", "id"}},
 		{"by query with two IDs", "GET", "/v1/customers:get?id=1&id=2", "", &scripted{}, 400, Error{"invalid_argument", "id: is given twice", "id"}},
 		{"by query with an unknown parameter", "GET", "/v1/customers:get?id=900&wait=e", "", &scripted{}, 400, Error{"invalid_argument", "wait: no such parameter: the call takes wait_for, at, explain, allow_stale, forecast", "wait"}},
+		{"a file's format", "GET", "/v1/customers:export?format=xls", "", &scripted{}, 400, Error{"invalid_argument", `format: must be csv, excel or ndjson, not "xls"`, "format"}},
+		{"a file of no audience", "GET", "/v1/customers:export?audience=x", "", &scripted{}, 404, Error{"not_found", `there is no audience "x"`, ""}},
 		{"control character", "GET", "/v1/customers/a%0Ab", "", &scripted{}, 400, Error{"invalid_argument", "customer_id: must not contain control characters", "customer_id"}},
 		{"not UTF-8", "GET", "/v1/customers/%ff", "", &scripted{}, 400, Error{"invalid_argument", "customer_id: is not valid UTF-8", "customer_id"}},
 		{"no ID", "GET", "/v1/customers/", "", &scripted{}, 400, Error{"invalid_argument", "customer_id: is required", "customer_id"}},

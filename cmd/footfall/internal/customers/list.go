@@ -54,8 +54,8 @@ each with a reason.`,
 		Example: `  footfall customers --where 'spend_84 > 200 && since(purchase) > days(30)'
   footfall customers --where 'churn_risk > 0.7' --order spend_84        # the highest spend first
   footfall customers --audience first_order --out new.csv               # all of them, into a file
-  footfall customers --columns email,city,spend --consent email --out mail.csv
-  footfall customers --search 'ann berlin'                              # in any ID or attribute
+  footfall customers --columns email,country,spend --consent email --out mail.csv
+  footfall customers --search 'example.com'                             # in any ID or attribute
   footfall customers --order 'since(purchase) asc' --limit 5            # the latest buyers
   footfall customers --likely-to-buy category:Coffee --limit 500 --out coffee.csv`,
 		Args: cobra.NoArgs,
