@@ -134,6 +134,9 @@ func (s *Customers) compileSelection(ctx context.Context, r *footfallv1.ListCust
 		if sel.Order, err = s.compile(ctx, "order", text, expression.Column); err != nil {
 			return nil, err
 		}
+		if sel.Unsorted && !sel.Order.IsNumber() {
+			return nil, &messages.FieldError{Field: "order", Reason: "must be a number, because the caller sorts an unsorted list by its values"}
+		}
 		sel.Ascending = ascending
 	}
 	if r.GetLikelyToBuy() != "" {
