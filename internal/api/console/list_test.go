@@ -66,7 +66,7 @@ func TestList(t *testing.T) {
 	// The search in the header, chosen columns and consent.
 	b.do(t, chromedp.SendKeys("#find input", "PARIS 11"+kb.Enter))
 	b.becomes(t, heading, "10 customers")
-	b.choose(t, "consent", "email")
+	eval[bool](t, b, `(menu => (menu.value = 'email', menu.dispatchEvent(new Event('change'))))(document.querySelector('select[name=consent]'))`)
 	b.becomes(t, heading, "5 customers")
 	b.click(t, `//summary[.="Columns"]`)
 	for _, column := range []string{"City", "Last order", "Orders", "Lifetime spend"} {

@@ -1,7 +1,8 @@
 // Audiences: all of them, and one with its rule, its size and its customers. While the user edits the rule, count and customers follow.
 import {audienceForm} from './audience-form.js';
-import {call, el, missing, number, path, plural, problem, repeat, share, shop, table, update, warnings} from './common.js';
-import {customerTable} from './customers.js';
+import {call, el, number, path, plural, problem, repeat, share, shop, table, update, warnings} from './common.js';
+import {customerList} from './list.js';
+import {audienceHistory, memberDifferences} from './members.js';
 import {pastFlags} from './returns.js';
 import {loadHorizon} from './rule.js';
 
@@ -28,33 +29,44 @@ async function all(signal) {
 async function one(name, query, signal) {
   const isNew = name === 'new-audience'; // no audience can have this name
   let saved = isNew ? {name: '', title: query.get('title') ?? '', description: '', where: '', stay: '', reentry: ''} : await call(`v1/${path('audiences', name)}`, {signal});
-  const people = el('section', {ariaLive: 'polite'});
-  const form = audienceForm({saved, query, signal, onchange: () => form.count(show()), onsave(audience) { saved = audience; form.count(show()) }});
+  const about = el('p', {className: 'soft'}), fault = el('div'), insights = el('div');
+  const members = customerList({
+    signal, name: isNew ? 'customers' : name,
+    note: ({total, population}) => form.isSaved() ? ' now' : ` would be in, ${share(population ? total / population : 0)} of all`,
+    actions: () => form.isSaved() ? el('a', {href: `#/campaigns/new-campaign?${new URLSearchParams({audience: name})}`}, 'Start a campaign') : '',
+  });
+  const form = audienceForm({saved, query, signal, onchange: show, onsave(audience) { saved = audience; described = false; show() }});
 
-  // show lists the members of the saved rule, or the customers who match the edited rule. It cancels its previous call.
-  let request = new AbortController();
-  async function show() {
-    request.abort();
-    const asSaved = form.isSaved(), options = {signal: AbortSignal.any([signal, (request = new AbortController()).signal])};
-    try {
-      const [audience, answer] = asSaved
-        ? await Promise.all([call(`v1/${path('audiences', name)}`, options), call(`v1/${path('audiences', name, 'customers')}?${new URLSearchParams({limit: 20, order: saved.order || 'spend_84'})}`, options)])
-        : [null, await call('v1/audiences:test', {method: 'POST', body: {where: form.rule(), limit: 20}, ...options})];
-      const customers = audience ? answer.customers : answer.examples, count = (audience ?? answer).customers;
-      update(people, el('h2', {}, plural(count, 'customer'), el('small', {}, asSaved ? ' now' : ` would be in, ${share(answer.total ? count / answer.total : 0)} of all`)),
-        el('p', {className: 'soft'}, speed((audience ?? answer).precision), basis[audience?.basis], audience?.evaluating.length > 0 && ` Still evaluating customers: ${plural(audience.evaluating.length, 'shard')} to go.`),
-        audience?.error && problem(new Error(audience.error)), warnings(asSaved ? saved.warnings : answer.warnings), missing((audience ?? answer).missing),
-        customers.length ? customerTable('Customers', customers) : el('p', {className: 'empty'}, 'Nobody at the moment.'));
-      return asSaved ? {} : {total: count, population: answer.total, missing: answer.missing};
-    } catch (err) {
-      if (err.field === 'where') throw err;
-      if (!options.signal.aborted) update(people, problem(err));
-    }
+  // show lists the members of the saved rule, or the customers who match the edited rule.
+  function show() {
+    const asSaved = form.isSaved(), answer = members.show(asSaved ? {audience: name, order: saved.order} : {where: form.rule(), guests: true});
+    about.hidden = fault.hidden = insights.hidden = !asSaved;
+    if (asSaved) describe(saved);
+    return form.count(asSaved ? answer.then(() => ({})) : answer);
   }
-  const speed = precision => precision === 'minute' ? 'Customers enter and leave within a minute, also when only time passes.' : 'Customers enter and leave after each event, and at the end of each day.';
-  const basis = {model: ' The rule reads the score of a model.'};
 
-  await form.count(show());
-  if (!isNew) repeat(3, signal, () => form.isSaved() && show());
-  return [el('div', {className: 'title'}, el('h1', {}, isNew ? 'New audience' : saved.title || name), saved.description && el('p', {className: 'soft'}, saved.description)), form.element, people, name === 'about_to_leave' && pastFlags(signal)].filter(Boolean);
+  // describe shows the state of the saved audience. History and comparison wait until all customers are evaluated.
+  let described = false;
+  function describe({precision, basis, evaluating, error}) {
+    update(about, precision === 'minute' ? 'Customers enter and leave within a minute, also when only time passes.' : 'Customers enter and leave after each event, and at the end of each day.',
+      basis === 'model' && ' The rule reads the score of a model.', evaluating.length > 0 && ` Still evaluating customers: ${plural(evaluating.length, 'shard')} to go.`);
+    update(fault, error ? problem(new Error(error)) : '', warnings(saved.warnings));
+    if (described) return;
+    described = !evaluating.length;
+    insights.replaceChildren(...described ? [audienceHistory(name, signal), memberDifferences(name, signal)] : []);
+  }
+
+  await show();
+  let size = saved.customers;
+  if (!isNew) repeat(2, signal, async () => {
+    if (!form.isSaved()) return;
+    const now = await call(`v1/${path('audiences', name)}`, {signal});
+    if (now.customers !== size || !described) await members.refresh();
+    size = now.customers;
+    describe(now);
+  });
+  return [
+    el('div', {className: 'title'}, el('h1', {}, isNew ? 'New audience' : saved.title || name), saved.description && el('p', {className: 'soft'}, saved.description)),
+    form.element, el('div', {className: 'lead'}, about, fault), members.element, insights, name === 'about_to_leave' && pastFlags(signal),
+  ].filter(Boolean);
 }

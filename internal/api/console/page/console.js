@@ -1,5 +1,5 @@
 // Shows the page that the address names: #/customers/1023?limit=50 is the page customers with the arguments ['1023'] and the query limit=50.
-import {kinds, problem, whenRefused} from './common.js';
+import {call, go, kinds, problem, whenRefused} from './common.js';
 
 // pages has the module and the function of each page. A module is loaded when its page is first shown.
 const pages = {
@@ -66,11 +66,14 @@ more.onkeydown = event => {
 };
 
 const find = document.getElementById('find');
-find.onsubmit = event => {
+// An exact ID leads to its customer, and other words to the customers who have them.
+find.onsubmit = async event => {
   event.preventDefault();
   const id = find.elements.id.value.trim();
-  if (id) location.hash = `#/customers/${encodeURIComponent(id)}`;
   find.reset();
+  if (!id) return;
+  const exact = await call(`v1/customers:get?${new URLSearchParams({id})}`).then(() => true, () => false);
+  go(exact ? `#/customers/${encodeURIComponent(id)}` : `#/customers?${new URLSearchParams({search: id})}`);
 };
 addEventListener('keydown', event => {
   if (event.key !== '/' || event.ctrlKey || event.metaKey || event.altKey || event.target.closest('input, textarea, select')) return;

@@ -1,70 +1,37 @@
 // Customers: a list by rule, and everything about one customer.
 import {ruleBuilder} from './builder.js';
 import {columns} from './charts.js';
-import {ago, call, chance, clock, day, el, link, meter, missing, money, number, path, period, plural, problem, repeat, shop, span, table, title, update, warnings} from './common.js';
+import {call, chance, clock, day, el, link, meter, money, number, path, period, plural, problem, repeat, shop, span, table, title, update} from './common.js';
 import {likes} from './likes.js';
+import {customerList, firstCustomers, listAddress} from './list.js';
 import {privacy} from './privacy.js';
 import {predictsReturn, returnChance} from './returns.js';
-import {loadHorizon, phrase, reasons, reasonsThen} from './rule.js';
+import {loadHorizon, phrase, reasonsThen} from './rule.js';
 
 export async function showCustomers({args: [id], query, signal}) {
   await Promise.all([shop(), loadHorizon(signal)]);
   return id ? customer(id, signal) : list(query, signal);
 }
 
-// customerTable lists customers as the API returns them.
-export function customerTable(caption, customers) {
-  const some = key => customers.some(c => c[key]);
-  const why = c => c.reason ?? reasons(c, 'since(purchase)', 'recency_days', 'purchases', 'shopping_days', 'spend', 'spend_84');
-  return table(caption, [
-    ['Customer', c => [el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('span', {className: 'why narrow'}, why(c))]],
-    ['Last order', c => ago(c.last_purchase), 'n'],
-    ['Orders', c => number(c.purchases), 'n wide'],
-    ['Spend, 12 weeks', c => money(c.spend_84), 'n'],
-    ['Lifetime spend', c => money(c.spend), 'n wide'],
-    ...some('segment') ? [['Segment', c => c.segment, 'wide']] : [],
-    ...customers.some(why) ? [['Why', why, 'why']] : [],
-  ], customers);
-}
-
 // --- The list -----------------------------------------------------------------------------------------------------------
 
-const orders = {
-  spend_84: 'Highest spend in 12 weeks', money_at_stake: 'Most money at stake', spend: 'Highest lifetime spend', purchases: 'Most orders', overdue: 'Longest overdue', 'recency_days asc': 'Bought most recently', '': 'Unsorted (fastest)',
-};
-
 async function list(query, signal) {
-  const where = query.get('where') ?? '', order = query.get('order') ?? 'spend_84', target = query.get('likely_to_buy');
-  const sorting = order => target ? {likely_to_buy: target} : {order};
-  const show = (where, order) => `#/customers?${new URLSearchParams({where, ...sorting(order)})}`;
-  const rule = ruleBuilder({value: where, label: 'Who', signal});
-  const select = el('select', {name: 'order'}, ...Object.entries(orders).map(([value, title]) => el('option', {value, selected: value === order}, title)));
-  const form = el('form', {className: 'audience', async onsubmit(event) {
-    event.preventDefault();
-    if (await rule.settled()) location.hash = show(rule.value, select.value);
-  }}, rule.element, el('p', {}, el('button', {}, 'Show')));
-  select.onchange = () => form.requestSubmit();
-
-  const results = el('section', {ariaLive: 'polite'});
-  const found = [];
-  async function more(page = '') {
-    const answer = await call(`v1/customers?${new URLSearchParams({where, ...sorting(order), limit: 50, ...page ? {page} : {count: true}})}`, {signal});
-    found.push(...answer.customers);
-    const total = answer.total ?? results.total;
-    results.total = total;
-    if (!page) results.warnings = answer.warnings;
-    results.replaceChildren(
-      el('div', {className: 'title'}, el('h2', {}, plural(total ?? found.length, 'customer'), target && el('small', {}, ' the most likely first')),
-        el('p', {className: 'buttons'}, where && !target && el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where})}`}, 'Make it an audience'), !target && el('label', {}, 'Sort by ', select))),
-      warnings(results.warnings), missing(answer.missing),
-      found.length ? customerTable('Customers', found) : el('p', {className: 'empty'}, where ? 'No customer matches this rule. Try a lower threshold.' : 'No customers yet. They appear with their first event.'),
-      answer.next_page ? el('p', {className: 'buttons'}, el('button', {className: 'quiet', onclick: () => more(answer.next_page)}, 'Show more')) : '');
-  }
-  try { await more() } catch (err) {
-    if (err.field === 'where') rule.showError(err);
-    else results.replaceChildren(problem(err));
-  }
-  return [el('h1', {}, target ? ['Most likely to buy ', await targetLink(target, signal)] : 'Customers'), form, results];
+  const target = query.get('likely_to_buy'), audience = query.get('audience');
+  const customers = customerList({signal, note: () => target ? ' the most likely first' : '', actions({where, consent, search}) {
+    const parts = [where, audience && `${JSON.stringify(audience)} in audiences`, consent && `consent(${JSON.stringify(consent)})`].filter(Boolean);
+    const rule = parts.map(part => parts.length > 1 && /\|\||\?/.test(part) ? `(${part})` : part).join(' && ');
+    return rule && !target && !search ? el('a', {href: `#/audiences/new-audience?${new URLSearchParams({where: rule})}`}, 'Make it an audience') : '';
+  }});
+  const show = () => customers.show({where: rule.value, audience, likely_to_buy: target}).catch(rule.showError);
+  const rule = ruleBuilder({value: query.get('where') ?? '', label: 'Who', signal, onchange() {
+    const address = new URLSearchParams(location.hash.split(/\?(.*)/s)[1]);
+    address.set('where', rule.value); // the edited rule survives a reload
+    history.replaceState(null, '', `#/customers?${address}`);
+    show();
+  }});
+  await show();
+  const heading = target ? ['Most likely to buy ', await targetLink(target, signal)] : audience ? ['Customers in ', el('a', {href: `#/${path('audiences', audience)}`}, audience)] : 'Customers';
+  return [el('h1', {}, heading), el('form', {className: 'audience', onsubmit: event => event.preventDefault()}, rule.element), customers.element];
 }
 
 // targetLink leads to the page of a value of likely_to_buy, such as category:Coffee.
@@ -78,11 +45,12 @@ async function targetLink(target, signal) {
 // because the list reads all customers.
 export function likelyBuyers(kind, id, signal) {
   const target = {likely_to_buy: `${kind}:${id}`}, output = el('div', {}, el('p', {className: 'empty'}, 'Waiting…'));
-  const section = el('section', {className: 'buyers'},
-    el('div', {className: 'title'}, el('h2', {}, 'Most likely to buy'), el('a', {href: `#/customers?${new URLSearchParams(target)}`}, 'Full list')), output);
-  call(`v1/customers?${new URLSearchParams({...target, limit: 5})}`, {signal}).then(answer => {
-    section.hidden = !answer.customers.length && !answer.missing.length;
-    output.replaceChildren(missing(answer.missing), customerTable('Most likely to buy', answer.customers));
+  const count = el('small'), section = el('section', {className: 'buyers'},
+    el('div', {className: 'title'}, el('h2', {}, 'Most likely to buy', count), el('a', {href: listAddress(target)}, 'Full list')), output);
+  firstCustomers(target, 5, signal).then(({total, complete, elements}) => {
+    section.hidden = !total && complete;
+    count.textContent = total > 5 ? ` the first 5 of ${number(total)}` : '';
+    output.replaceChildren(...elements);
   }, err => {
     section.hidden = err.field === 'likely_to_buy'; // nobody has this name
     output.replaceChildren(problem(err));
@@ -119,7 +87,7 @@ async function customer(id, signal) {
   }
   try { await refresh() } catch (err) {
     if (err.code !== 'not_found') throw err;
-    return [el('h1', {}, id), el('p', {className: 'empty'}, 'There is no customer with this ID. Upper and lower case matter, except in e-mail addresses.')];
+    return [el('h1', {}, id), el('p', {className: 'empty'}, 'There is no customer with this ID. ', el('a', {href: listAddress({search: id, guests: true})}, 'Search all IDs and attributes for it'), '.')];
   }
   repeat(3, AbortSignal.any([signal, erased.signal]), refresh);
   page.append(about, liked.element, bought.element, rights.element, history);

@@ -95,7 +95,7 @@ export function customerList({signal, name = 'customers', note = () => '', actio
   const change = changes => { Object.assign(view, changes); return refresh() };
 
   let timer;
-  const search = el('input', {type: 'search', name: 'search', value: view.search, placeholder: 'ID, e-mail, name, city…', maxLength: 60, autocomplete: 'off', oninput() {
+  const search = el('input', {type: 'search', name: 'search', value: view.search, placeholder: 'ID, e-mail, name, city…', maxLength: 128, autocomplete: 'off', oninput() {
     clearTimeout(timer);
     timer = setTimeout(() => change({search: search.value.trim()}), 300);
   }});

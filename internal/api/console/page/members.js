@@ -1,5 +1,5 @@
 // What an audience's page says about its members: their number over time, and how they differ from other customers.
-import {call, el, link, kinds, meter, missing, money, number, path, plural, problem, share, table, title} from './common.js';
+import {call, chance, el, kinds, link, meter, missing, money, number, path, plural, problem, share, table, title} from './common.js';
 import {result, run} from './results.js';
 
 // audienceHistory returns a section that fills itself with the report audience.
@@ -26,12 +26,13 @@ function difference({members, others}) {
 
 function comparison({members, others, sampled, measures, traits, missing: shards}) {
   if (!members || !others) return [missing(shards), el('p', {className: 'empty'}, members ? 'All customers are members, so there is nobody to compare them with.' : 'There are no members to compare at the moment.')];
+  const average = group => m => (m.expression === 'return_probability' ? chance : formats[m.type])(m[group]);
   const portion = group => t => [share(t[group]), meter(t[group], group)];
   return [
     missing(shards),
     el('p', {className: 'soft'}, `${sampled ? 'A sample of ' : ''}${plural(members, 'member')} against ${plural(others, 'other customer')}.`),
     table('Averages of members and of other customers', [
-      ['On average', m => m.title], ['Members', m => formats[m.type](m.members), 'n'], ['Others', m => formats[m.type](m.others), 'n'], ['Difference', difference, 'n wide'],
+      ['On average', m => m.title], ['Members', average('members'), 'n'], ['Others', average('others'), 'n'], ['Difference', difference, 'n wide'],
     ], measures),
     traits.length ? table('What sets members apart', [['What sets them apart', traitName], ['Members', portion('members'), 'n'], ['Others', portion('others'), 'n']], traits)
       : el('p', {className: 'empty'}, 'In what they buy, where, and in their attributes, members do not differ from others by more than chance.'),

@@ -71,7 +71,7 @@ function headline(sales, leavers) {
   return el('dl', {className: 'figures'},
     figure('Revenue', today ? money(today.revenue) : '–', compare(d => money(d.revenue))),
     figure('Orders', today ? number(today.orders) : '–', compare(d => number(d.orders))),
-    figure('Customers', today ? number(today.customers) : '–', compare(d => number(d.customers))),
+    figure('Customers', today?.customers ? el('a', {href: `#/customers?${new URLSearchParams({where: `last_shopping_day == "${today.date}"`, guests: true})}`}, number(today.customers)) : today ? '0' : '–', compare(d => number(d.customers))),
     leavers && figure('About to leave', number(leavers.customers), 'See who, and why', `#/audiences/${leaving}`));
 }
 
