@@ -25,7 +25,7 @@ type Picker struct {
 	req   *Request
 	key   uint32 // of the audience
 	after Cursor
-	// needs are the facts that select and sort a customer, and cellNeeds those of the columns.
+	// needs are the facts that select and sort a customer; cellNeeds are for the columns.
 	needs, cellNeeds expression.Needs
 	cells            []string
 	// best holds one more than the limit, to detect a next page. Once full, it is a heap with the

@@ -80,7 +80,7 @@ type Options struct {
 	Retention erasure.Retention
 	// Uploads serves the paths under /v1/uploads; it may be nil.
 	Uploads http.Handler
-	// TempDir is the folder in which files of customers are sorted; empty means that of the system.
+	// TempDir is the folder in which files of customers are sorted; empty means os.TempDir.
 	TempDir string
 	// Ready returns the response of /readyz. State returns the node's state: joining, active or
 	// draining.

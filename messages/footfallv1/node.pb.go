@@ -335,7 +335,7 @@ func (x *ExportShardRequest) GetNames() []string {
 
 type ExportShardResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set if the rows begin again: those of earlier responses are void.
+	// Set if the rows begin again: earlier responses are void.
 	Restart bool `protobuf:"varint,1,opt,name=restart,proto3" json:"restart,omitempty"`
 	// Rows in no order, as lines of the file, and their sort keys.
 	Rows [][]byte `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`

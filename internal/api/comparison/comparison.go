@@ -23,7 +23,7 @@ import (
 const (
 	// sampleSize is the largest group that is read completely.
 	sampleSize = 20_000
-	// maxValues bounds the values of one kind of trait in a shard, such as those of an attribute.
+	// maxValues bounds the values of one kind of trait in a shard, such as an attribute's values.
 	maxValues = 4000
 	// minHolders is the number of customers of a group who must share a trait, so that none
 	// describes a single person.

@@ -30,7 +30,7 @@ const (
 // is known, and a slow client blocks no shard.
 type Exporter struct {
 	Shards int
-	// TempDir is the folder for temporary files; empty means that of the system.
+	// TempDir is the folder for temporary files; empty means os.TempDir.
 	TempDir string
 	// ReadShard passes the rows of a shard from its owner to emit.
 	ReadShard func(ctx context.Context, r *footfallv1.ExportShardRequest, emit func(*footfallv1.ExportShardResponse) error) error
@@ -101,7 +101,7 @@ func (e *Exporter) collect(ctx context.Context, r *footfallv1.ExportCustomersReq
 }
 
 // sortedRows sorts the rows of a file. A shard that moves while it is read starts again, so each row
-// is tagged with its shard and attempt, and only those of the last attempts count.
+// is tagged with its shard and attempt, and only the last attempt's rows count.
 type sortedRows struct {
 	limit uint64 // 0 for none
 
