@@ -60,7 +60,7 @@ const controls = `
 func (u *user) await(script string) string {
 	u.t.Helper()
 	poll := fmt.Sprintf(`(() => { %s; return String(document.querySelector('%s:not(:has([aria-busy=true]))') && (%s) || '') })()`, controls, loaded, script)
-	for end := time.Now().Add(pageTimeout); ; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(pageTimeout); ; time.Sleep(100 * time.Millisecond) { //nolint:forbidigo // polling
 		// The script fails while the browser replaces the document.
 		result, err := chromedp.Run(u.ctx, chromedp.Evaluate[string](poll))
 		if result != "" {

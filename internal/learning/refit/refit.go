@@ -47,7 +47,7 @@ type Policy struct {
 
 // Fit describes a fit. It is stored with the result.
 type Fit struct {
-	// Progress is that of the shards before they were read, at Time.
+	// Progress is where the shards stood before they were read, at Time.
 	Progress Progress      `json:"progress"`
 	Time     time.Time     `json:"time"`
 	Took     time.Duration `json:"took"`

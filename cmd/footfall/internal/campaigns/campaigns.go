@@ -52,7 +52,7 @@ share that is held out. 'footfall report lift' compares the two groups.`,
 func listCampaigns(ctx context.Context, app *cli.App) error {
 	return cli.Call(ctx, app, (*client.Client).ListCampaigns, &footfallv1.ListCampaignsRequest{}, func(list *footfallv1.ListCampaignsResponse) error {
 		if len(list.GetCampaigns()) == 0 {
-			_, err := fmt.Fprintln(app.Out, "No campaigns yet. 'footfall campaigns start --help' shows how to start one; 'footfall report lift' lists those of other tools.")
+			_, err := fmt.Fprintln(app.Out, "No campaigns yet. 'footfall campaigns start --help' shows how to start one; 'footfall report lift' lists other tools' campaigns.")
 			return err
 		}
 		t := format.NewTable("campaign", "state", "audience", ">treated", ">held out", ">suppressed", ">merged", "title")
