@@ -53,7 +53,7 @@ export async function newCampaign(query, signal) {
       !purpose.value && `Consent is not checked${purposes.length ? '' : ', because Footfall knows of no customer’s consent'}. Make sure that you may write to these customers.`,
       target && target.state !== 'running' && `The destination ${target.name} is ${target.state}. Customers wait until it works again.`,
       target && audience.value && !isOpen() && holdout.value !== '0' && getsEntries(target, audience.value)
-        && `${target.name} is also told of everybody who enters this audience, including those who are held out. Make sure that it writes only to the customers of this campaign.`,
+        && `${target.name} is also told of everybody who enters this audience, including the held-out customers. Make sure that it writes only to the customers of this campaign.`,
     ].filter(Boolean).map(text => el('p', {className: 'caution'}, text)));
     leave?.abort();
     leave = new AbortController();

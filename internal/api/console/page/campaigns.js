@@ -119,8 +119,8 @@ async function one(name, signal) {
 }
 
 const describeFile = c => [
-  `The file never has held-out customers${c.purpose ? ', nor those who have withdrawn their consent since' : ''}.`,
-  c.participants === 'entrants' && 'It has everybody who has been treated so far, also those of earlier downloads.',
+  `The file never has held-out customers${c.purpose ? ', nor customers who have withdrawn their consent since' : ''}.`,
+  c.participants === 'entrants' && 'It has everybody who has been treated so far, also the customers of earlier downloads.',
 ].filter(Boolean).join(' ');
 
 const suppressions = {
