@@ -65,7 +65,7 @@ func TestCampaignsOfThreeNodes(t *testing.T) {
 	}
 	_, err := n1.Publish(t.Context(), batch)
 	require.NoError(t, err)
-	_, err = n1.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{Scored: true})
+	_, err = n1.WaitIdle(t.Context(), &footfallv1.WaitIdleRequest{})
 	require.NoError(t, err)
 
 	first, second := footfallv1.NewCampaignServiceClient(n1.Conn), footfallv1.NewCampaignServiceClient(n2.Conn)
