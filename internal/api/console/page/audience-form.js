@@ -16,6 +16,7 @@ export function audienceForm({saved, query, signal, onchange, onsave}) {
   const where = ruleBuilder({value: query.get('where') ?? saved.where, label: 'Customers enter when', except: saved.name, signal, onchange() {
     status.textContent = '';
     history.replaceState(null, '', `${address}?${new URLSearchParams({where: where.value})}`); // the edited rule survives a reload
+    more.open ||= Boolean(stay.value); // the second threshold may need the same change
     onchange();
   }});
   const stay = ruleBuilder({value: saved.stay, name: 'stay', label: 'Members also stay while', empty: 'No conditions: members leave when the rule above no longer holds.', except: saved.name, signal});
@@ -27,7 +28,7 @@ export function audienceForm({saved, query, signal, onchange, onsave}) {
     el('div', {}, !isNew && titleField, field('Description', 'description'), stay.element,
       field('May enter again', 'reentry', 'always, once, daily, or a time such as 48h or 30 days', {placeholder: 'always'}),
       el('datalist', {id: 'reentries'}, ['always', 'once', 'daily', '48h', '30 days'].map(value => el('option', {value})))));
-  const form = el('form', {className: 'audience', onsubmit: submit}, isNew && titleField, where.element, more, el('div', {className: 'buttons'}, save, remove, size, status));
+  const form = el('form', {className: 'audience', onsubmit: submit}, isNew && titleField, where.element, more, el('div', {className: 'buttons decide'}, save, remove, size, status));
   form.elements.reentry.setAttribute('list', 'reentries');
   titleField.firstElementChild.oninvalid = () => { more.open ||= !isNew };
 

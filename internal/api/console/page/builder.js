@@ -18,7 +18,7 @@ export function ruleBuilder({value = '', name = 'where', label, empty = 'No cond
   const text = textView({name, value, error, oninput: () => schedule(readText), onsubmit: () => element.closest('form')?.requestSubmit()});
   const element = el('fieldset', {className: 'builder'}, el('legend', {}, label), menus, error, text.element);
   let root = {join: 'all', parts: []}, scores = [], reported = value.trim(), valid = true, edited = false; // edited: in the menus
-  let request = new AbortController(), timer, waiting = null, running;
+  let request = new AbortController(), timer, waiting = null, failed = null, running;
 
   // schedule converts the rule after a pause. It cancels the conversion of an earlier edit.
   function schedule(convert) {
@@ -30,7 +30,7 @@ export function ruleBuilder({value = '', name = 'where', label, empty = 'No cond
   function start() {
     clearTimeout(timer);
     const convert = waiting, current = AbortSignal.any([signal, (request = new AbortController()).signal]);
-    waiting = null;
+    waiting = failed = null;
     running = convert(body => call('v1/rules:convert', {method: 'POST', body, signal: current})).then(ok => {
       valid = ok;
       if (!ok || text.value === reported) return;
@@ -39,7 +39,7 @@ export function ruleBuilder({value = '', name = 'where', label, empty = 'No cond
       onchange?.();
     }, err => {
       if (current.aborted) return;
-      valid = false;
+      [valid, failed] = [false, convert];
       showError(err);
     });
   }
@@ -98,6 +98,10 @@ export function ruleBuilder({value = '', name = 'where', label, empty = 'No cond
       const [, node] = Object.values(menu(scores)).flat().find(([label]) => label === adder.value);
       edit(() => group.parts.push(node));
       firstInput(rows.get(node))?.focus();
+    }, onkeydown(event) { // in a closed list, an arrow key would add the first condition
+      if (event.key !== 'ArrowDown' || !adder.showPicker) return;
+      event.preventDefault();
+      adder.showPicker();
     }}, menuOptions());
     const addGroup = depth < maxDepth && el('button', {type: 'button', className: 'add', onclick() {
       const added = {join: group.join === 'all' ? 'any' : 'all', parts: []};
@@ -134,6 +138,7 @@ export function ruleBuilder({value = '', name = 'where', label, empty = 'No cond
   }
 
   async function settled() {
+    waiting ??= failed; // the node may answer again
     for (let awaited; waiting || awaited !== running; await (awaited = running)) if (waiting) start();
     const unfinished = menus.inert ? [] : conditionsOf(root).filter(node => !isFinished(node));
     for (const node of unfinished) showRowError(node, 'Finish this condition, or remove it.');

@@ -242,5 +242,5 @@ export function conditionControls(node, {names, changed, redraw}) {
   }
 
   const includesNever = (node.subject === 'since' || node.aggregate === 'since_last') && node.operator.startsWith('>');
-  return [...controls(), includesNever && el('p', {className: 'why'}, 'This includes customers for whom it never happened.')];
+  return [...controls(), includesNever && el('p', {className: 'why'}, 'This condition also holds if it never happened.')];
 }
