@@ -100,7 +100,9 @@ func TestList(t *testing.T) {
 	b.becomes(t, heading, "20 customers now")
 	b.do(t, chromedp.WaitVisible(`.differences table`))
 	require.Regexp(t, `(?s)Lifetime spend\s+€110.50\s+€50.50.*City: Paris\s+100%\s+0%.*department Wine\s+100%\s+0%`, b.text(t, ".differences"))
-	b.becomes(t, `String(/Members.*20/s.test(document.querySelector('section.summary').textContent))`, "true")
+	require.Eventually(t, func() bool { // the warehouse writes at most once a minute
+		return eval[bool](t, b, `document.querySelector('section.summary tbody td')?.textContent === '20'`)
+	}, 3*time.Minute, time.Second)
 	b.do(t, chromedp.EmulateViewport(360, 740, chromedp.EmulateMobile))
 	b.checkPhone(t)
 }

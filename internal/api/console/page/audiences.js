@@ -47,13 +47,14 @@ async function one(name, query, signal) {
 
   // describe shows the state of the saved audience. History and comparison wait until all customers are evaluated.
   let described = false;
-  function describe({precision, basis, evaluating, error}) {
+  function describe(audience) {
+    const {precision, basis, evaluating, error} = audience;
     update(about, precision === 'minute' ? 'Customers enter and leave within a minute, also when only time passes.' : 'Customers enter and leave after each event, and at the end of each day.',
       basis === 'model' && ' The rule reads the score of a model.', evaluating.length > 0 && ` Still evaluating customers: ${plural(evaluating.length, 'shard')} to go.`);
     update(fault, error ? problem(new Error(error)) : '', warnings(saved.warnings));
     if (described) return;
     described = !evaluating.length;
-    insights.replaceChildren(...described ? [audienceHistory(name, signal), memberDifferences(name, signal)] : []);
+    insights.replaceChildren(...described ? [audienceHistory(audience, signal), memberDifferences(name, signal)] : []);
   }
 
   await show();

@@ -72,7 +72,7 @@ find.onsubmit = async event => {
   const id = find.elements.id.value.trim();
   find.reset();
   if (!id) return;
-  const exact = await call(`v1/customers:get?${new URLSearchParams({id})}`).then(() => true, () => false);
+  const exact = await call('v1/customers:batchGet', {method: 'POST', body: {customer_ids: [id]}}).then(({customers}) => customers.length > 0, () => false);
   go(exact ? `#/customers/${encodeURIComponent(id)}` : `#/customers?${new URLSearchParams({search: id})}`);
 };
 addEventListener('keydown', event => {

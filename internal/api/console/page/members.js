@@ -1,11 +1,22 @@
 // What an audience's page says about its members: their number over time, and how they differ from other customers.
-import {call, chance, el, kinds, link, meter, missing, money, number, path, plural, problem, share, table, title} from './common.js';
+import {call, chance, el, kinds, link, meter, missing, money, number, path, plural, problem, share, sleep, table, title} from './common.js';
 import {result, run} from './results.js';
 
-// audienceHistory returns a section that fills itself with the report audience.
-export function audienceHistory(audience, signal) {
+// audienceHistory returns a section that fills itself with the report audience. The warehouse may be a minute behind a changed rule, so
+// the report runs again until it ends with the audience's size.
+export function audienceHistory({name: audience, customers, changed}, signal) {
   const output = el('div');
-  run('audience', {audience}, output, signal).then(report => output.append(...result(report, {summary: true})), err => signal.aborted || output.append(problem(err)));
+  async function load() {
+    let report = await run('audience', {audience}, output, signal);
+    const behind = () => changed && Date.now() - new Date(changed) < 120e3 && (report.rows.at(-1)?.members ?? 0) !== customers;
+    while (behind()) {
+      output.replaceChildren(el('p', {className: 'empty'}, 'The history of a new rule appears within a minute or two.'));
+      await sleep(5, signal);
+      report = await call(`v1/reports/audience?${new URLSearchParams({audience})}`, {signal});
+    }
+    output.replaceChildren(...result(report, {summary: true}));
+  }
+  load().catch(err => output.replaceChildren(problem(err)));
   return el('section', {className: 'summary'},
     el('div', {className: 'title'}, el('h2', {}, 'History'), el('a', {href: `#/reports/audience?${new URLSearchParams({audience})}`, ariaLabel: 'Full report: History'}, 'Full report')), output);
 }
