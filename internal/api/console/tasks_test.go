@@ -368,7 +368,8 @@ func (s *taskShop) visitEveryPage(t *testing.T, u *user) {
 		addresses = append(addresses, address)
 	}
 	for _, address := range addresses {
-		u.visit(t, "#/"+address)
+		eval[bool](t, u.browser, fmt.Sprintf(`(document.querySelector('main').ariaBusy = 'true', location.hash = %q, true)`, "#/"+address))
+		u.await("true")
 		u.checkPage(t)
 	}
 	u.do(t, chromedp.Navigate(s.url+"/docs/guides/use-the-console"))

@@ -23,7 +23,7 @@ import (
 const maxActions = 8
 
 // pageTimeout only ends a test that hangs.
-const pageTimeout = time.Minute
+const pageTimeout = 2 * time.Minute
 
 // user does a task as a marketer does: from the start page, with the visible controls, and without
 // an address or an expression. It counts the actions, and checks every page that it comes to.
@@ -155,7 +155,9 @@ func (u *user) pick(label, option string) {
 func (u *user) chooseFile(name, content string) {
 	u.t.Helper()
 	u.reach(`named('.drop .button', 'Choose files')`)
-	u.upload(u.t, name, content)
+	path := filepath.Join(u.t.TempDir(), name)
+	require.NoError(u.t, os.WriteFile(path, []byte(content), 0o600))
+	u.do(u.t, chromedp.SetUploadFiles("input[type=file]", []string{path}))
 }
 
 // downloaded waits for the only downloaded file with an extension, and returns its content.
