@@ -523,7 +523,7 @@ func TestOpenAPIMatchesTheEndpoints(t *testing.T) {
 			got := s.do(t, strings.ToUpper(method), strings.NewReplacer("{customer_id}", "x", "{id}", "x", "{name}", "x", "{product_id}", "x").Replace(path), typeJSON, strings.NewReader("{}"))
 			require.NotContains(t, []int{http.StatusMethodNotAllowed}, got.code, path)
 			if got.code == http.StatusNotFound {
-				require.Regexp(t, `no (customer|dead letter|audience|destination|model|product) "x"`, got.err(t).Message, path)
+				require.Regexp(t, `no (customer|dead letter|audience|campaign|destination|model|product) "x"`, got.err(t).Message, path)
 			}
 		}
 	}
