@@ -210,6 +210,7 @@ func (d *demo) checkTrends(t *testing.T) {
 
 // The estimate for the coupon model counts only the customers with a running campaign.
 func (d *demo) checkQuality(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	var report struct {
 		Rows []struct {
 			Model, Period string
