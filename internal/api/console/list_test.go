@@ -104,7 +104,7 @@ func TestList(t *testing.T) {
 		return eval[bool](t, b, `document.querySelector('section.summary tbody td')?.textContent === '20'`)
 	}, 3*time.Minute, time.Second)
 	b.do(t, chromedp.EmulateViewport(360, 740, chromedp.EmulateMobile))
-	b.checkPhone(t)
+	b.checkPage(t)
 }
 
 // startCuttingProxy starts a proxy of a node. While cut is set, it breaks off downloads of customers

@@ -13,7 +13,6 @@ const titles = {
 };
 const attributeColumn = name => /^[\p{L}\p{N}_-]+( [\p{L}\p{N}_-]+)*$/u.test(name) ? `attributes.${name}` : `attributes[${JSON.stringify(name)}]`;
 const summary = ['last_purchase', 'purchases', 'spend_84', 'spend'];
-const onPhone = ['customer_id', 'last_purchase', 'spend_84'];
 
 // formats write a cell by the type of its column.
 const formats = {
@@ -43,7 +42,7 @@ function customerTable({customers, columns}, heading, isMain) {
 // firstCustomers returns the number of customers in a list, and elements with its first ones.
 export async function firstCustomers(parameters, limit, signal) {
   const answer = await call(`v1/customers?${given({...parameters, limit, count: true, columns: ['customer_id', ...summary].join()})}`, {signal});
-  return {total: answer.total, complete: !answer.missing.length, elements: [missing(answer.missing), customerTable(answer, name => titles[name], name => onPhone.includes(name))]};
+  return {total: answer.total, complete: !answer.missing.length, elements: [missing(answer.missing), customerTable(answer, name => titles[name], name => !['purchases', 'spend'].includes(name))]};
 }
 
 // downloadButton returns a button that saves the list of parameters() as a CSV file. It shows the progress, and saves only a complete file.
@@ -152,7 +151,7 @@ export function customerList({signal, name = 'customers', note = () => '', actio
     const {total, customers} = answer, {search, consent, where, audience, order} = selection(), before = (pages.length - 1) * pageSize;
     update(heading, `${answer.missing.length ? 'At least ' : ''}${plural(total, 'customer')}`, el('small', {}, search || view.consent ? '' : note(answer)));
     const content = customers.length
-      ? customerTable(answer, order ? sortButton : titleOf, column => chosen || onPhone.includes(column) || column === sortColumn())
+      ? customerTable(answer, order ? sortButton : titleOf, column => chosen || ['customer_id', 'last_purchase', sortColumn() || 'spend_84'].includes(column))
       : el('p', {className: 'empty'}, search ? 'Nobody in this list has these words in an ID or attribute.' : consent || audience ? 'Nobody at the moment.'
         : where ? 'No customer matches this rule. Try a lower threshold.' : 'No customers yet. They appear with their first event.');
     for (const button of content.querySelectorAll('.sort')) {
