@@ -80,7 +80,7 @@ linters:
           list-mode: lax
           files: ["${config-path}/internal/api/**", "!$test"]
           deny: *ours
-          allow: [footfall/actors, footfall/behavior, footfall/client, footfall/cluster, footfall/inference, footfall/messages, footfall/store, footfall/docs$, footfall/internal/api, footfall/internal/datasets/spill, footfall/internal/trackers]
+          allow: [footfall/actors, footfall/behavior, footfall/client, footfall/cluster, footfall/inference, footfall/messages, footfall/store, footfall/docs$, footfall/internal/api, footfall/internal/campaigns, footfall/internal/datasets/spill, footfall/internal/trackers]
         backup:
           list-mode: lax
           files: ["${config-path}/internal/backup/**", "!$test"]

@@ -135,13 +135,13 @@ func (e *Expression) IsNumber() bool { return e.root.typ == number || e.root.typ
 // Cell returns the value of a column as text; "" if it is missing or infinite. The text is valid as
 // long as the facts are.
 func (e *Expression) Cell(f *Facts) string {
-	switch {
-	case e.root.typ == text:
+	if e.root.typ == text {
 		if s, ok := e.root.text(f); ok {
 			return s
 		}
 		return ""
-	case e.root.typ == truth:
+	}
+	if e.root.typ == truth {
 		if a := e.root.is(f); a != missing {
 			return strconv.FormatBool(a == yes)
 		}

@@ -104,9 +104,16 @@ func startOutdoorShop(t *testing.T) *taskShop {
 		name, department string
 		price            int64
 	}{
-		{"Dome tent", "Camping", 240}, {"Sleeping bag", "Camping", 120}, {"Gas stove", "Camping", 55},
-		{"Rain jacket", "Clothing", 140}, {"Wool socks", "Clothing", 15}, {"Fleece “Föhn”", "Clothing", 60},
-		{"Trail shoes", "Footwear", 110}, {"Boot wax", "Footwear", 8}, {"Climbing rope", "Climbing", 150}, {"Chalk bag", "Climbing", 18},
+		{"Dome tent", "Camping", 240},
+		{"Sleeping bag", "Camping", 120},
+		{"Gas stove", "Camping", 55},
+		{"Rain jacket", "Clothing", 140},
+		{"Wool socks", "Clothing", 15},
+		{"Fleece “Föhn”", "Clothing", 60},
+		{"Trail shoes", "Footwear", 110},
+		{"Boot wax", "Footwear", 8},
+		{"Climbing rope", "Climbing", 150},
+		{"Chalk bag", "Climbing", 18},
 	}
 	s := &taskShop{url: startNode(t, ""), calendar: behavior.NewCalendar(time.UTC), losingStore: "Harbour"}
 	random, now := rand.New(rand.NewPCG(5, 6)), time.Now().UTC()
