@@ -21,6 +21,7 @@ import (
 // and an erasure survive a restart, the receiver gets each transition under one ID, and the
 // warehouse equals the log.
 func TestFailoverToLaggingReplica(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	failOver(t, (*local.Replica).FailOver, func(p *local.Postgres, _ *local.Replica) string { return p.URL("") })
 }
 

@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/reflection/grpc_reflection_v1"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 )
 
@@ -35,9 +36,10 @@ var (
 )
 
 // checkCommands runs every example of curl and grpcurl, and of the commands that answer questions
-// about customers.
+// about customers. The quick tests run only the first example of each report.
 func (d *demo) checkCommands(t *testing.T, e *examples) {
 	var uploads [][]string
+	reports := map[string]bool{}
 	for _, c := range e.commands {
 		if strings.Contains(strings.Join(c.args, " "), "/v1/uploads") {
 			uploads = append(uploads, c.args)
@@ -45,6 +47,12 @@ func (d *demo) checkCommands(t *testing.T, e *examples) {
 		}
 		t.Run(c.page, func(t *testing.T) {
 			args := c.args
+			if len(args) > 2 && args[1] == "report" {
+				if reports[args[2]] { // reports take most of the time
+					local.SkipUnlessHeavy(t)
+				}
+				reports[args[2]] = true
+			}
 			t.Log(strings.Join(args, " "))
 			switch args[0] {
 			case "curl":

@@ -33,6 +33,7 @@ func openConn(t testing.TB, o Options) *Conn {
 }
 
 func TestOpenErrors(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	ca, other := local.TestAuthority(t), local.TestAuthority(t)
 	server, client := ca.Issue(t, "broker"), ca.Issue(t, "client")
 	broker := local.TestBroker(t, local.BrokerOptions{

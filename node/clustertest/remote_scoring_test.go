@@ -101,6 +101,7 @@ func unscored(t *testing.T, m *member) (n uint64) {
 // Members with devices score the customers of a node without models. While no such member runs, the
 // node goes on folding events, and its customers wait for scores.
 func TestMembersScoreForOthers(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c := newCluster(t)
 	models := modelDir(t)
 	folds := c.member(t, "folds").run(t)

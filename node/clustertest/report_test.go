@@ -92,6 +92,7 @@ func TestReportsOfGrowingCluster(t *testing.T) {
 // TestReportAfterFlush calls FlushWarehouse on one node and asks the other for a report, twice
 // within a minute. Guests' orders count for their customers, who may be on the other node.
 func TestReportAfterFlush(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c := newCluster(t)
 	settings := map[string]string{"warehouse.url": "file:" + t.TempDir(), "checkpoint.interval": "1h"}
 	first := c.memberWith(t, local.NodeOptions{Name: "n1", Settings: settings}).run(t)
