@@ -113,7 +113,7 @@ func TestRejectionsNameTheirEvent(t *testing.T) {
 
 	require.Equal(t, map[string]float64{
 		"customer_id": 1, "event_id": 0, "kind": 1, "other": 1, "producer": 0, "revision": 0, "sequence": 0, "time": 2, "unreadable": 2,
-		"purchase": 2, "refund": 0, "page_view": 0, "cart_add": 0, "cart_remove": 0, "campaign_received": 0,
+		"purchase": 2, "refund": 0, "page_view": 0, "cart_add": 0, "cart_remove": 0, "campaign_received": 0, "campaign_assigned": 0,
 		"coupon_redeemed": 0, "profile": 0, "identify": 0, "erase": 0, "void": 0, "consent": 0, "custom": 0, "retract": 0, "import": 0,
 	}, s.series(t, "footfall_events_rejected_total"))
 }

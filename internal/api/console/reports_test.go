@@ -87,7 +87,7 @@ func TestReports(t *testing.T) {
 		b.click(t, `//button[.="Download as CSV"]`)
 		b.becomes(t, `window.saved?.split('\n').slice(0, 2).map(line => line.split(',', 3)).join()`, "store,net_sales,net_sales_before,north,280.00,112.00")
 
-		b.click(t, `//tr[contains(., "south")]//a[.="2"]`)
+		b.click(t, `//tr[contains(., "south")]//a[.="2"][not(ancestor::*[contains(@class, "narrow")])]`) // phones have a second link
 		b.sees(t, "Customers")
 		require.Equal(t, "2 customers", b.text(t, "section h2"))
 
