@@ -17,7 +17,7 @@ const (
 	// customer may be assigned later.
 	NoConsent
 	Capped
-	// Merged is a person whose IDs were in both groups. Only [Record.Group] returns it.
+	// Merged is a person whose IDs were in both groups. No assignment has this group.
 	Merged
 )
 
@@ -65,18 +65,71 @@ func (r Record) Assignments(yield func(Assignment) bool) {
 	}
 }
 
-// Group returns the customer's group in a campaign.
-func (r Record) Group(campaign string) (group Group) {
+// Participation is a customer's part in one campaign.
+type Participation struct {
+	Group Group
+	// Received is set if the customer has a campaign_received event of the campaign. Events from
+	// before a final group do not count: they come from another tool's campaign of the same name.
+	Received bool
+	// since is the time of the first final group.
+	since int64
+}
+
+// assigned adds the next assignment.
+func (p Participation) assigned(a Assignment) Participation {
+	switch {
+	case !p.Group.Final():
+		p.Group, p.since = a.Group, a.Time
+	case a.Group.Final():
+		p.Group = Merged
+	}
+	return p
+}
+
+// received adds a received campaign, after all assignments.
+func (p Participation) received(c Campaign) Participation {
+	p.Received = p.Received || !p.Group.Final() || c.Received >= p.since
+	return p
+}
+
+func (r Record) assignedIn(campaign string) (p Participation) {
 	for a := range r.Assignments {
-		switch {
-		case a.Campaign != campaign:
-		case !group.Final():
-			group = a.Group
-		case a.Group.Final():
-			return Merged
+		if a.Campaign == campaign {
+			p = p.assigned(a)
 		}
 	}
-	return group
+	return p
+}
+
+// Group returns the customer's group in a campaign.
+func (r Record) Group(campaign string) Group { return r.assignedIn(campaign).Group }
+
+// Received returns [Participation.Received] for a campaign, also one of another tool.
+func (r Record) Received(campaign string) bool {
+	p := r.assignedIn(campaign)
+	for c := range r.Campaigns {
+		if c.ID == campaign {
+			p = p.received(c)
+		}
+	}
+	return p.Received
+}
+
+// Participations fills a map with all campaigns that have considered the customer, in one pass. It
+// clears the map first. The names point into the record.
+func (r Record) Participations(into map[string]Participation) {
+	clear(into)
+	for a := range r.Assignments {
+		into[a.Campaign] = into[a.Campaign].assigned(a)
+	}
+	if len(into) == 0 {
+		return
+	}
+	for c := range r.Campaigns {
+		if p, ok := into[c.ID]; ok {
+			into[c.ID] = p.received(c)
+		}
+	}
 }
 
 // FinalGroups returns the number of assignments to a final group, for [Event.OtherGroups].
@@ -87,16 +140,6 @@ func (r Record) FinalGroups() (n uint32) {
 		}
 	}
 	return n
-}
-
-// Received reports whether the customer has received a campaign.
-func (r Record) Received(campaign string) bool {
-	for c := range r.Campaigns {
-		if c.ID == campaign {
-			return true
-		}
-	}
-	return false
 }
 
 // assign applies an assignment. The first final group holds. A decision that has not seen all other

@@ -42,6 +42,10 @@ func TestAssignments(t *testing.T) {
 	ab, ba := env.Merge(slices.Clone(a), History{Record: b}, "x", 0), env.Merge(slices.Clone(b), History{Record: a}, "x", 0)
 	require.Equal(t, slices.Collect(ab.Assignments), slices.Collect(ba.Assignments))
 	require.Equal(t, []Group{Merged, Treated}, []Group{ab.Group("spring"), ab.Group("summer")})
+	all := map[string]Participation{"stale": {}}
+	ab.Participations(all)
+	require.Len(t, all, 2)
+	require.Equal(t, []Group{Merged, Treated}, []Group{all["spring"].Group, all["summer"].Group})
 
 	redirect := RedirectTo("other", day, env.Calendar)
 	require.Equal(t, Repeated, assign(&redirect, "spring", Treated, 0))

@@ -159,7 +159,7 @@ func TestCampaignForMembers(t *testing.T) {
 	s.publish(consent("stranger", true))
 	require.NoError(t, s.node.campaigns.SetCap(t.Context(), &footfallv1.FrequencyCap{Campaigns: 1}))
 
-	s.begin(&footfallv1.Campaign{Name: "spring", Destination: "mail", Holdout: 0.5})
+	s.begin(&footfallv1.Campaign{Name: "spring", Destination: "mail", Holdout: new(0.5)})
 	counts := s.awaitCounts("spring", allReceived)
 	treated := s.list(`treated("spring")`)
 	require.Equal(t, treated, s.sent("spring"))
@@ -171,7 +171,7 @@ func TestCampaignForMembers(t *testing.T) {
 
 	// Being held out counts towards the cap. A download has received the campaign at once.
 	late := s.add("late", 3, true)
-	s.begin(&footfallv1.Campaign{Name: "letter", Purpose: "email"})
+	s.begin(&footfallv1.Campaign{Name: "letter", Purpose: "email", Holdout: new(0.0)})
 	counts = s.awaitCounts("letter", allReceived)
 	require.Equal(t, map[string]uint64{"no_consent": 5, "frequency_cap": 60}, counts.GetSuppressed())
 	require.Equal(t, late, s.list("%s", s.node.campaigns.Get("letter").GetTreatedRule()))
@@ -184,7 +184,7 @@ func TestCampaignForMembers(t *testing.T) {
 		"audience":    {Name: "x", Audience: "nobody"},
 		"destination": {Name: "x", Audience: "reachable", Destination: "sms"},
 		"purpose":     {Name: "x", Audience: "reachable", Destination: "mail", Purpose: "sms"},
-		"holdout":     {Name: "x", Audience: "reachable", Holdout: 10},
+		"holdout":     {Name: "x", Audience: "reachable", Holdout: new(10.0)},
 	} {
 		_, err := s.node.campaigns.Start(t.Context(), c)
 		require.ErrorContains(t, err, field+": ")
@@ -212,7 +212,7 @@ func TestCampaignChecksBeforeSending(t *testing.T) {
 	s.node = s.start(dir, s.destination("mail", "causes: [campaign]"))
 	s.add("c", 100, true)
 	s.pause(true)
-	s.begin(&footfallv1.Campaign{Name: "spring", Destination: "mail", Purpose: "email", Holdout: 0.5})
+	s.begin(&footfallv1.Campaign{Name: "spring", Destination: "mail", Purpose: "email", Holdout: new(0.5)})
 	require.Zero(t, s.awaitCounts("spring", considers(100)).GetReceived())
 	treated, heldOut := s.list(`treated("spring")`), s.list(`held_out("spring")`)
 	// The first pair keeps the treated ID's record, the second one the held-out ID's.
@@ -241,8 +241,8 @@ func TestCampaignChecksBeforeSending(t *testing.T) {
 	require.Equal(t, warehousetest.Table{{"held_out", fmt.Sprint(len(heldOut) - 2)}, {"merged", "2"}, {"treated", fmt.Sprint(len(treated) - 3)}}, rows[0][1:])
 
 	s.pause(true)
-	s.begin(&footfallv1.Campaign{Name: "stopped", Destination: "mail"})
-	s.begin(&footfallv1.Campaign{Name: "short", Destination: "mail", Days: 1})
+	s.begin(&footfallv1.Campaign{Name: "stopped", Destination: "mail", Holdout: new(0.0)})
+	s.begin(&footfallv1.Campaign{Name: "short", Destination: "mail", Days: 1, Holdout: new(0.0)})
 	waiting := s.awaitCounts("stopped", considers(97)).GetTreated() + s.awaitCounts("short", considers(97)).GetTreated()
 	c, err := s.node.campaigns.Stop(t.Context(), "stopped")
 	require.NoError(t, err)
@@ -267,7 +267,7 @@ func TestCampaignForEntrants(t *testing.T) {
 	s.add("before", 5, true)
 	s.publish(consent("edited", true), leave("edited"))
 	s.await(func(d *footfallv1.Destination) bool { return d.GetDelivered() == 5 })
-	s.begin(&footfallv1.Campaign{Name: "welcome", Destination: "mail", Purpose: "email", Holdout: 0.5, Participants: campaigns.Entrants})
+	s.begin(&footfallv1.Campaign{Name: "welcome", Destination: "mail", Purpose: "email", Holdout: new(0.5), Participants: campaigns.Entrants})
 	ids := s.add("c", 60, true)
 	s.add("undecided", 1, false)
 	counts := s.awaitCounts("welcome", func(c *footfallv1.CampaignCounts) bool { return considers(61)(c) && allReceived(c) })
@@ -309,13 +309,13 @@ func TestCampaignAfterRebuild(t *testing.T) {
 	destinations := s.destination("mail", "causes: [campaign]")
 	s.node = s.start(dir, destinations)
 	s.add("c", 80, true)
-	s.begin(&footfallv1.Campaign{Name: "sent", Destination: "mail", Holdout: 0.5})
+	s.begin(&footfallv1.Campaign{Name: "sent", Destination: "mail", Holdout: new(0.5)})
 	s.awaitCounts("sent", allReceived)
 	s.publish(merge(s.list(`treated("sent")`)[0], s.list(`held_out("sent")`)[0]))
 	_, err := s.node.FlushWarehouse(t.Context(), &footfallv1.FlushWarehouseRequest{Wait: true})
 	require.NoError(t, err)
 	s.mailer.answer(http.StatusServiceUnavailable)
-	s.begin(&footfallv1.Campaign{Name: "waits", Destination: "mail", Holdout: 0.5}) // only the log has its groups
+	s.begin(&footfallv1.Campaign{Name: "waits", Destination: "mail", Holdout: new(0.5)}) // only the log has its groups
 	s.awaitCounts("waits", considers(79))
 	require.Eventually(t, func() bool { return len(s.node.campaigns.Using("reachable")) == 0 }, time.Minute, 10*time.Millisecond)
 	s.add("late", 10, true)
@@ -360,7 +360,7 @@ func TestCampaignOfLargeAudience(t *testing.T) {
 		s.add(fmt.Sprint("c", part, "-"), 5000, part > 0)
 	}
 	began := time.Now()
-	s.begin(&footfallv1.Campaign{Name: "letter", Purpose: "email", Holdout: 0.1})
+	s.begin(&footfallv1.Campaign{Name: "letter", Purpose: "email"}) // the default holdout is 10%
 	counts := s.awaitCounts("letter", allReceived)
 	t.Logf("70,000 members in %v", time.Since(began))
 	require.EqualValues(t, 65_000, counts.GetTreated()+counts.GetHeldOut())
@@ -389,7 +389,7 @@ func TestCampaignsOfKilledNode(t *testing.T) {
 		awaitDestinations(t, p.Conn)
 		start := func(name, participants string) {
 			_, err := footfallv1.NewCampaignServiceClient(p.Conn).StartCampaign(t.Context(), &footfallv1.Campaign{
-				Name: name, Audience: "reachable", Destination: "mail", Holdout: 0.3, Participants: participants,
+				Name: name, Audience: "reachable", Destination: "mail", Holdout: new(0.3), Participants: participants,
 			})
 			require.NoError(t, err)
 			names = append(names, name)

@@ -58,7 +58,12 @@ func (s *Service) Counts(ctx context.Context, shard int) (map[string]*footfallv1
 		stale = stale || cache.counts[name] == nil || cache.counts[name].GetAssigning() != counts[name].GetAssigning()
 	}
 	if stale && len(counts) > 0 {
-		if err := s.o.Host.People(ctx, shard, func(_ string, v fold.Value) { count(counts, v.Record) }); err != nil {
+		one := map[string]behavior.Participation{}
+		err := s.o.Host.People(ctx, shard, func(_ string, v fold.Value) {
+			v.Record.Participations(one)
+			count(counts, one)
+		})
+		if err != nil {
 			return nil, err
 		}
 		cache.counts, cache.expires = counts, time.Now().Add(min(cacheFactor*time.Since(began), maxCacheAge))
@@ -71,22 +76,21 @@ func (s *Service) Counts(ctx context.Context, shard int) (map[string]*footfallv1
 }
 
 // count adds a customer to the counts of the campaigns that have considered it.
-func count(all map[string]*footfallv1.CampaignCounts, rec behavior.Record) {
-	for a := range rec.Assignments {
-		c, group := all[a.Campaign], rec.Group(a.Campaign)
-		switch {
+func count(all map[string]*footfallv1.CampaignCounts, customer map[string]behavior.Participation) {
+	for name, p := range customer {
+		switch c := all[name]; {
 		case c == nil:
-		case group == behavior.Merged && a.Group == behavior.Treated:
+		case p.Group == behavior.Merged:
 			c.Merged++
-		case group != a.Group: // another of the customer's assignments counts
-		case group == behavior.HeldOut:
+		case p.Group == behavior.HeldOut:
 			c.HeldOut++
-		case group == behavior.Treated:
-			if c.Treated++; hasReceived(rec, a.Campaign) {
+		case p.Group == behavior.Treated:
+			c.Treated++
+			if p.Received {
 				c.Received++
 			}
 		default:
-			addSuppressed(c, group.String(), 1)
+			addSuppressed(c, p.Group.String(), 1)
 		}
 	}
 }

@@ -81,23 +81,7 @@ func reachesCap(rec behavior.Record, limit *footfallv1.FrequencyCap, at int64, a
 
 // awaitsSend reports whether a customer is treated, and has not received the campaign.
 func (c campaign) awaitsSend(rec behavior.Record) bool {
-	return rec.Group(c.GetName()) == behavior.Treated && !hasReceived(rec, c.GetName())
-}
-
-// hasReceived reports whether a treated customer has received a campaign since the assignment. An
-// earlier event comes from another tool's campaign of the same name.
-func hasReceived(rec behavior.Record, name string) bool {
-	for a := range rec.Assignments {
-		if a.Campaign != name || a.Group != behavior.Treated {
-			continue
-		}
-		for received := range rec.Campaigns {
-			if received.ID == name && received.Received >= a.Time {
-				return true
-			}
-		}
-	}
-	return false
+	return rec.Group(c.GetName()) == behavior.Treated && !rec.Received(c.GetName())
 }
 
 // isEntry reports whether a transition brings a customer into a campaign for entrants. Imports,

@@ -47,9 +47,11 @@ func TestFrequencyCap(t *testing.T) {
 	outside := named("sent").receipt("ann", start) // another tool has used the name before
 	outside.EventId = "outside"
 	apply(outside)
+	require.True(t, rec.Received("sent"))
 	apply(named("held").assignment("ann", rec, behavior.HeldOut, start+7*dayMillis))
 	apply(named("refused").assignment("ann", rec, behavior.NoConsent, start+7*dayMillis))
 	apply(named("sent").assignment("ann", rec, behavior.Treated, start+8*dayMillis))
+	require.False(t, rec.Received("sent"), "that was the other tool's campaign")
 	require.True(t, named("sent").awaitsSend(rec))
 	require.True(t, isCapped(2, 8), "a waiting send counts")
 	apply(named("sent").receipt("ann", start+10*dayMillis))

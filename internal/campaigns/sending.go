@@ -72,7 +72,7 @@ func (s *Service) Check(ctx context.Context, t *footfallv1.Transition) (reason s
 		return reasonErased, nil
 	case !c.hasConsent(a.Record, a.AsOf):
 		return behavior.NoConsent.String(), nil
-	case !hasReceived(a.Record, c.GetName()) && reachesCap(a.Record, s.definitions().limit, a.AsOf, false):
+	case !a.Record.Received(c.GetName()) && reachesCap(a.Record, s.definitions().limit, a.AsOf, false):
 		// The send has waited, or other IDs of the person have received campaigns.
 		return behavior.Capped.String(), nil
 	}
@@ -82,7 +82,7 @@ func (s *Service) Check(ctx context.Context, t *footfallv1.Transition) (reason s
 // WasReceived reports whether the customer is known to have received the campaign of a transition.
 func (s *Service) WasReceived(ctx context.Context, t *footfallv1.Transition) bool {
 	a, err := s.o.Host.Ask(ctx, t.GetRecordId())
-	return err == nil && hasReceived(a.Record, t.GetCampaign())
+	return err == nil && a.Record.Received(t.GetCampaign())
 }
 
 // Received appends campaign_received for a campaign's transition that a destination has accepted.

@@ -47,8 +47,9 @@ const (
 
 	defaultDays, maxDays = 28, 730
 	maxCapDays           = 365
-	maxHoldout           = 0.9
 	maxTitle             = 100
+
+	defaultHoldout, maxHoldout = 0.1, 0.9
 	// maxRunning bounds the work for each transition, and maxCampaigns the size of the definitions.
 	maxRunning, maxCampaigns = 100, 5000
 )
@@ -273,7 +274,7 @@ func (s *Service) Start(ctx context.Context, given *footfallv1.Campaign) (*footf
 	_ = s.o.Audiences.Sync(ctx) // the registry reports its errors, and keeps the valid definitions
 	c := &footfallv1.Campaign{
 		Name: given.GetName(), Title: given.GetTitle(), Audience: given.GetAudience(), Destination: given.GetDestination(),
-		Purpose: given.GetPurpose(), Holdout: given.GetHoldout(), Participants: cmp.Or(given.GetParticipants(), Members),
+		Purpose: given.GetPurpose(), Holdout: new(*cmp.Or(given.Holdout, new(defaultHoldout))), Participants: cmp.Or(given.GetParticipants(), Members),
 		Days: cmp.Or(given.GetDays(), defaultDays), WindowDays: given.GetWindowDays(), SimulatedEffect: given.GetSimulatedEffect(),
 	}
 	if c.GetParticipants() == Entrants {

@@ -1142,7 +1142,9 @@ type Destination struct {
 	// Entries are sent only if the customer consents to this purpose; empty means no condition.
 	Purpose string `protobuf:"bytes,15,opt,name=purpose,proto3" json:"purpose,omitempty"`
 	// Entries that were not sent, by reason: no_consent, erased, merged, no_address (a mail tool needs
-	// an e-mail address) or ignored (the tool does not know the address, or has it in the list).
+	// an e-mail address), ignored (the tool does not know the address, or has it in the list),
+	// in_campaign (the customer is in a group of a campaign for this audience and destination), and
+	// for the sends of campaigns also campaign_ended or frequency_cap.
 	Suppressed map[string]uint64 `protobuf:"bytes,16,rep,name=suppressed,proto3" json:"suppressed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// The customer's fields that are sent with each entry.
 	Fields []string `protobuf:"bytes,17,rep,name=fields,proto3" json:"fields,omitempty"`

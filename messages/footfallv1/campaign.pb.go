@@ -38,10 +38,10 @@ type Campaign struct {
 	// The purpose to which customers must have consented, such as "email". Default: the purpose of
 	// the destination. Without one, consent is not checked.
 	Purpose string `protobuf:"bytes,5,opt,name=purpose,proto3" json:"purpose,omitempty"`
-	// The share that is held out, from 0 to 0.9. Without a holdout, no effect can be measured.
-	Holdout float64 `protobuf:"fixed64,6,opt,name=holdout,proto3" json:"holdout,omitempty"`
-	// Who takes part: members, those in the audience at the start (default); or entrants, everybody
-	// who enters it during the period.
+	// The share that is held out, from 0 to 0.9. Default: 0.1. With 0, no effect can be measured.
+	Holdout *float64 `protobuf:"fixed64,6,opt,name=holdout,proto3,oneof" json:"holdout,omitempty"`
+	// Who takes part: members, the customers in the audience at the start (default); or entrants,
+	// everybody who enters it during the period.
 	Participants string `protobuf:"bytes,7,opt,name=participants,proto3" json:"participants,omitempty"`
 	// The period in days. Nobody is assigned or sent after it. Default: 28.
 	Days uint32 `protobuf:"varint,8,opt,name=days,proto3" json:"days,omitempty"`
@@ -50,9 +50,10 @@ type Campaign struct {
 	WindowDays uint32 `protobuf:"varint,9,opt,name=window_days,json=windowDays,proto3" json:"window_days,omitempty"`
 	// For demonstrations: reports raise the spend of the treated by this share, and say so.
 	SimulatedEffect float64 `protobuf:"fixed64,10,opt,name=simulated_effect,json=simulatedEffect,proto3" json:"simulated_effect,omitempty"`
-	// Output only: the start and the end of the period by the shop's clock. Stopping moves the end.
+	// Output only: the start of the period by the shop's clock.
 	Started *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=started,proto3" json:"started,omitempty"`
-	Ends    *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=ends,proto3" json:"ends,omitempty"`
+	// Output only: the end of the period. Stopping moves it.
+	Ends *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=ends,proto3" json:"ends,omitempty"`
 	// Output only: running, ended or stopped.
 	State string `protobuf:"bytes,13,opt,name=state,proto3" json:"state,omitempty"`
 	// Output only.
@@ -131,8 +132,8 @@ func (x *Campaign) GetPurpose() string {
 }
 
 func (x *Campaign) GetHoldout() float64 {
-	if x != nil {
-		return x.Holdout
+	if x != nil && x.Holdout != nil {
+		return *x.Holdout
 	}
 	return 0
 }
@@ -209,9 +210,11 @@ func (x *Campaign) GetTreatedRule() string {
 
 // CampaignCounts counts the customers of a campaign, each once. Erased customers do not count.
 type CampaignCounts struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Treated uint64                 `protobuf:"varint,1,opt,name=treated,proto3" json:"treated,omitempty"`
-	HeldOut uint64                 `protobuf:"varint,2,opt,name=held_out,json=heldOut,proto3" json:"held_out,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The customers who are sent or downloaded.
+	Treated uint64 `protobuf:"varint,1,opt,name=treated,proto3" json:"treated,omitempty"`
+	// The customers who get nothing.
+	HeldOut uint64 `protobuf:"varint,2,opt,name=held_out,json=heldOut,proto3" json:"held_out,omitempty"`
 	// People whose merged IDs were in both groups. They count in neither.
 	Merged uint64 `protobuf:"varint,3,opt,name=merged,proto3" json:"merged,omitempty"`
 	// The customers who were left out before the split, by reason: no_consent or frequency_cap.
@@ -729,14 +732,14 @@ var File_footfall_v1_campaign_proto protoreflect.FileDescriptor
 
 const file_footfall_v1_campaign_proto_rawDesc = "" +
 	"\n" +
-	"\x1afootfall/v1/campaign.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x98\x04\n" +
+	"\x1afootfall/v1/campaign.proto\x12\vfootfall.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa9\x04\n" +
 	"\bCampaign\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12\x1a\n" +
 	"\baudience\x18\x03 \x01(\tR\baudience\x12 \n" +
 	"\vdestination\x18\x04 \x01(\tR\vdestination\x12\x18\n" +
-	"\apurpose\x18\x05 \x01(\tR\apurpose\x12\x18\n" +
-	"\aholdout\x18\x06 \x01(\x01R\aholdout\x12\"\n" +
+	"\apurpose\x18\x05 \x01(\tR\apurpose\x12\x1d\n" +
+	"\aholdout\x18\x06 \x01(\x01H\x00R\aholdout\x88\x01\x01\x12\"\n" +
 	"\fparticipants\x18\a \x01(\tR\fparticipants\x12\x12\n" +
 	"\x04days\x18\b \x01(\rR\x04days\x12\x1f\n" +
 	"\vwindow_days\x18\t \x01(\rR\n" +
@@ -748,7 +751,9 @@ const file_footfall_v1_campaign_proto_rawDesc = "" +
 	"\x05state\x18\r \x01(\tR\x05state\x123\n" +
 	"\x06counts\x18\x0e \x01(\v2\x1b.footfall.v1.CampaignCountsR\x06counts\x12\x18\n" +
 	"\aproblem\x18\x0f \x01(\tR\aproblem\x12!\n" +
-	"\ftreated_rule\x18\x10 \x01(\tR\vtreatedRule\"\xca\x02\n" +
+	"\ftreated_rule\x18\x10 \x01(\tR\vtreatedRuleB\n" +
+	"\n" +
+	"\b_holdout\"\xca\x02\n" +
 	"\x0eCampaignCounts\x12\x18\n" +
 	"\atreated\x18\x01 \x01(\x04R\atreated\x12\x19\n" +
 	"\bheld_out\x18\x02 \x01(\x04R\aheldOut\x12\x16\n" +
@@ -852,6 +857,7 @@ func file_footfall_v1_campaign_proto_init() {
 	if File_footfall_v1_campaign_proto != nil {
 		return
 	}
+	file_footfall_v1_campaign_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

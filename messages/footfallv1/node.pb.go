@@ -117,10 +117,8 @@ type SelectCustomersRequest struct {
 	Shard uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The list request; its page is ignored.
 	List *ListCustomersRequest `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`
-	// Only members of this audience; empty means all customers.
-	Audience string `protobuf:"bytes,3,opt,name=audience,proto3" json:"audience,omitempty"`
 	// Continue after this customer.
-	After         *ListCursor `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
+	After         *ListCursor `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,13 +165,6 @@ func (x *SelectCustomersRequest) GetList() *ListCustomersRequest {
 		return x.List
 	}
 	return nil
-}
-
-func (x *SelectCustomersRequest) GetAudience() string {
-	if x != nil {
-		return x.Audience
-	}
-	return ""
 }
 
 func (x *SelectCustomersRequest) GetAfter() *ListCursor {
@@ -1737,12 +1728,11 @@ const file_footfall_v1_node_proto_rawDesc = "" +
 	"\x11PermitCallRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x19\n" +
 	"\bdelay_ms\x18\x02 \x01(\x03R\adelayMs\"\x14\n" +
-	"\x12PermitCallResponse\"\xb0\x01\n" +
+	"\x12PermitCallResponse\"\x94\x01\n" +
 	"\x16SelectCustomersRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x125\n" +
-	"\x04list\x18\x02 \x01(\v2!.footfall.v1.ListCustomersRequestR\x04list\x12\x1a\n" +
-	"\baudience\x18\x03 \x01(\tR\baudience\x12-\n" +
-	"\x05after\x18\x04 \x01(\v2\x17.footfall.v1.ListCursorR\x05after\"-\n" +
+	"\x04list\x18\x02 \x01(\v2!.footfall.v1.ListCustomersRequestR\x04list\x12-\n" +
+	"\x05after\x18\x03 \x01(\v2\x17.footfall.v1.ListCursorR\x05after\"-\n" +
 	"\x15CountCampaignsRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\"\xb9\x01\n" +
 	"\x16CountCampaignsResponse\x12G\n" +

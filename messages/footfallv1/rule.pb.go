@@ -479,7 +479,7 @@ func (*ListNamesRequest) Descriptor() ([]byte, []int) {
 // ListNamesResponse has names from the shop's data that rules can use.
 type ListNamesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The names by kind: product (only those that the catalogue lacks), department, category, brand,
+	// The names by kind: product (only IDs that the catalogue lacks), department, category, brand,
 	// store, channel, attribute, custom, consent, received and segment. The values of an attribute
 	// have the kind attributes.NAME.
 	Kinds map[string]*NameList `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

@@ -72,7 +72,7 @@ func TestCampaignsOfThreeNodes(t *testing.T) {
 	_, err = first.SetFrequencyCap(t.Context(), &footfallv1.FrequencyCap{Campaigns: 1, Days: 7})
 	require.NoError(t, err)
 	for name, client := range map[string]footfallv1.CampaignServiceClient{"a": first, "b": second} {
-		_, err = client.StartCampaign(t.Context(), &footfallv1.Campaign{Name: name, Audience: "viewers", Destination: "mail", Holdout: 0.5})
+		_, err = client.StartCampaign(t.Context(), &footfallv1.Campaign{Name: name, Audience: "viewers", Destination: "mail", Holdout: new(0.5)})
 		require.NoError(t, err)
 	}
 	require.NoError(t, n3.Kill())

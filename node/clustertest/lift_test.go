@@ -57,7 +57,7 @@ func TestLiftOfThreeNodes(t *testing.T) {
 	endDay(0)
 	_, err := first.SaveAudience(ctx, &footfallv1.SaveAudienceRequest{Name: "buyers", Where: "purchases > 0"})
 	require.NoError(t, err)
-	_, err = second.StartCampaign(ctx, &footfallv1.Campaign{Name: "spring", Audience: "buyers", Holdout: .3, Days: 3})
+	_, err = second.StartCampaign(ctx, &footfallv1.Campaign{Name: "spring", Audience: "buyers", Holdout: new(.3), Days: 3})
 	require.NoError(t, err)
 	_, err = second.AwaitAssigned(ctx, "spring", nil)
 	require.NoError(t, err)

@@ -46,6 +46,8 @@ func TestCampaigns(t *testing.T) {
 	require.NotContains(t, b.text(t, "main"), "Extra spend")
 
 	b.visit(t, "#/campaigns/new-campaign?audience=buyers")
+	shows(`With 10% of 200 customers held out`)
+	b.click(t, `//button[.="Hold out 50%, as proposed"]`)
 	shows(`With 50% of 200 customers held out, the campaign can show a rise in spend of about \d+%`)
 	check()
 	b.do(t, chromedp.SendKeys("input[name=title]", "Flyer"))

@@ -64,7 +64,7 @@ func measuresOf(r *footfallv1.Report) map[string]map[string]any {
 
 // TestLift compares the report with plain loops, for customers on two nodes.
 func TestLift(t *testing.T) {
-	s := reportstest.NewShop(t, newYear, withCampaigns(&footfallv1.Campaign{Name: "spring", Holdout: .25, WindowDays: 28}))
+	s := reportstest.NewShop(t, newYear, withCampaigns(&footfallv1.Campaign{Name: "spring", Holdout: new(.25), WindowDays: 28}))
 	start := newYear.AddDate(0, 0, -40).Add(-time.Hour)
 	var people []reportstest.Participant
 	for i := range 240 {
@@ -132,7 +132,7 @@ func merge(s *reportstest.Shop, id, other string) {
 // TestLiftSaysWhatItCannotTell checks the verdict and the notes of campaigns with the same customers.
 func TestLiftSaysWhatItCannotTell(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	campaign, staleSince := &footfallv1.Campaign{Name: "spring", Holdout: .5, WindowDays: 28}, time.Time{}
+	campaign, staleSince := &footfallv1.Campaign{Name: "spring", Holdout: new(.5), WindowDays: 28}, time.Time{}
 	s := reportstest.NewShop(t, newYear, withCampaigns(campaign), func(o *reports.Options) {
 		o.Freshen = func(_ context.Context, shards []int, _ warehouse.Flush) (time.Time, bool) {
 			if shards[0] == 1 && !staleSince.IsZero() {
@@ -175,16 +175,16 @@ func TestLiftSaysWhatItCannotTell(t *testing.T) {
 	staleSince, campaign.WindowDays = time.Time{}, 60
 	check("It did harm", "so far", "interim result")
 
-	campaign.Holdout = .3
+	campaign.Holdout = new(.3)
 	require.NotContains(t, check("Not valid", "50% of the customers are held out instead of 30%"), "spend per customer")
-	campaign.Holdout = 0
+	campaign.Holdout = new(0.0)
 	require.Len(t, check("No holdout"), 3)
 }
 
 // TestReachWithoutHoldout checks a campaign that is known only from events.
 func TestReachWithoutHoldout(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	s := reportstest.NewShop(t, newYear, withCampaigns(&footfallv1.Campaign{Name: "spring", Holdout: .5, WindowDays: 28}))
+	s := reportstest.NewShop(t, newYear, withCampaigns(&footfallv1.Campaign{Name: "spring", Holdout: new(.5), WindowDays: 28}))
 	at := newYear.AddDate(0, 0, -20)
 	receive := func(customer, id, campaign string) {
 		publishAt(s, customer, id, at, &footfallv1.Event{Kind: &footfallv1.Event_CampaignReceived{CampaignReceived: &footfallv1.CampaignReceived{CampaignId: campaign}}})
@@ -253,7 +253,7 @@ func TestPowerUsesLookAlikes(t *testing.T) {
 // TestLiftOfAMillion makes the report for a million customers on one node with little memory.
 func TestLiftOfAMillion(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	s := reportstest.NewShop(t, newYear, withCampaigns(&footfallv1.Campaign{Name: "spring", Holdout: .1, WindowDays: 28}),
+	s := reportstest.NewShop(t, newYear, withCampaigns(&footfallv1.Campaign{Name: "spring", Holdout: new(.1), WindowDays: 28}),
 		func(o *reports.Options) { o.Memory = 256 << 20 })
 	start := newYear.AddDate(0, 0, -30)
 	var people []reportstest.Participant

@@ -252,7 +252,7 @@ func compareWithTeaTasting(t *testing.T, shoppers []shopper, cutOff time.Time, h
 	if python == "" {
 		local.SkipMissing(t, "FOOTFALL_TEA_PYTHON must name a Python with tea-tasting: run make tea-tasting")
 	}
-	s := reportstest.NewShop(t, cutOff.AddDate(0, 0, windowDays), withCampaigns(&footfallv1.Campaign{Name: "spring", Holdout: .05, WindowDays: windowDays}))
+	s := reportstest.NewShop(t, cutOff.AddDate(0, 0, windowDays), withCampaigns(&footfallv1.Campaign{Name: "spring", Holdout: new(.05), WindowDays: windowDays}))
 	people := make([]reportstest.Participant, len(shoppers))
 	for i := range shoppers {
 		c := &shoppers[i]

@@ -24,6 +24,8 @@ const (
 	entrants = "entrants"
 	// defaultDays is the default period, and the default window of entrants.
 	defaultDays = 28
+	// defaultHoldout is the default of the API, which the estimate needs before the start.
+	defaultHoldout = 0.1
 	// estimateTimeout bounds the report that estimates the detectable effect.
 	estimateTimeout = 5 * time.Minute
 )
@@ -35,7 +37,7 @@ type startOptions struct {
 }
 
 func newStartCommand(app *cli.App) *cobra.Command {
-	opts := startOptions{campaign: &footfallv1.Campaign{Holdout: .1}}
+	opts := startOptions{campaign: &footfallv1.Campaign{Holdout: new(defaultHoldout)}}
 	cmd := &cobra.Command{
 		Use:   "start NAME",
 		Short: "Start a campaign for an audience, and hold out a random share",
@@ -57,8 +59,8 @@ are assigned; the campaign continues if you interrupt it. A campaign cannot be c
 	f.StringVar(&c.Audience, "audience", "", "`NAME` of the audience (required)")
 	f.StringVar(&c.Destination, "destination", "", "`NAME` of the destination that gets the treated customers; without one, you download them")
 	f.StringVar(&c.Purpose, "purpose", "", "only customers who consent to this `PURPOSE`, such as email; by default the destination's purpose")
-	f.Var((*shareValue)(&c.Holdout), "holdout", "the `SHARE` that is held out, such as 10% or 0.1; with 0 no effect can be measured")
-	f.StringVar(&c.Participants, "participants", "members", "members: those in the audience now; entrants: everybody who enters it during the period")
+	f.Var((*shareValue)(c.Holdout), "holdout", "the `SHARE` that is held out, such as 10% or 0.1; with 0 no effect can be measured")
+	f.StringVar(&c.Participants, "participants", "members", "members: the customers in the audience now; entrants: everybody who enters it during the period")
 	f.Uint32Var(&c.Days, "days", defaultDays, "length of the period in days")
 	f.Uint32Var(&c.WindowDays, "window-days", 0, "count a customer's orders for this many days after the assignment; by default --days, but at most 28 for entrants")
 	f.StringVar(&c.Title, "title", "", "display name")

@@ -33,7 +33,7 @@ func (d *demo) startCampaign(ctx context.Context) error {
 		return fmt.Errorf("the audience of the demo's campaign: %w", err)
 	}
 	_, err = d.client.StartCampaign(ctx, &footfallv1.Campaign{
-		Name: campaignName, Title: "Coupon (simulated effect)", Audience: campaignAudience, Holdout: .5, Days: campaignDays, SimulatedEffect: campaignEffect,
+		Name: campaignName, Title: "Coupon (simulated effect)", Audience: campaignAudience, Holdout: new(.5), Days: campaignDays, SimulatedEffect: campaignEffect,
 	})
 	if err != nil && status.Code(err) != codes.AlreadyExists {
 		return fmt.Errorf("the demo's campaign: %w", err)

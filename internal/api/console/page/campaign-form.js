@@ -4,8 +4,6 @@ import {choice} from './pickers.js';
 import {gaps} from './results.js';
 
 const periods = [7, 14, 28, 56, 91, 182, 364].map(days => [String(days), period(days)]);
-// fallbackHoldout is the percentage that is held out if the node can propose none.
-const fallbackHoldout = 10;
 
 export async function newCampaign(query, signal) {
   const [{audiences}, {destinations}, {kinds}, {campaigns, frequency_cap: cap}] = await Promise.all(['audiences', 'destinations', 'names', 'campaigns'].map(name => call(`v1/${name}`, {signal})));
@@ -25,7 +23,7 @@ export async function newCampaign(query, signal) {
   const participants = select('participants', [['members', 'Today’s members'], ['entrants', 'Everybody who enters during the period']], 'members');
   const destination = select('destination', [['', 'A file that I download'], ...destinations.map(d => [d.name, d.name])], '');
   const purpose = select('purpose', [...purposes.map(p => [p, `Only with consent to ${p}`]), ['', 'Not checked']], purposes.includes('email') ? 'email' : purposes[0] ?? '');
-  const holdout = select('holdout', [['', 'As proposed'], ...['5', '10', '20', '50'].map(percent => [percent, `${percent}%`]), ['0', 'Nobody: measure no effect']], '');
+  const holdout = select('holdout', [...['5', '10', '20', '50'].map(percent => [percent, `${percent}%`]), ['0', 'Nobody: measure no effect']], '10');
   const days = select('days', periods, '28'), windowDays = select('window_days', periods, '28');
   const windowField = field('Count orders for', windowDays, 'From the moment at which a customer enters.');
   const cautions = el('div'), estimate = el('div', {className: 'stack', ariaLive: 'polite'}), trouble = el('div'), start = el('button', {}, 'Start the campaign');
@@ -41,8 +39,8 @@ export async function newCampaign(query, signal) {
   const chosenAudience = () => audiences.find(a => a.name === audience.value);
   const isOpen = () => participants.value === 'entrants';
   const measuredDays = () => Number((isOpen() ? windowDays : days).value);
-  let proposed = 50, estimated, leave; // most audiences are so small that half is proposed
-  const percent = () => Number(holdout.value || proposed);
+  const percent = () => Number(holdout.value);
+  let leave;
 
   function changed() {
     const target = destinations.find(d => d.name === destination.value);
@@ -57,26 +55,23 @@ export async function newCampaign(query, signal) {
     ].filter(Boolean).map(text => el('p', {className: 'caution'}, text)));
     leave?.abort();
     leave = new AbortController();
-    estimated = showEstimate(AbortSignal.any([signal, leave.signal]));
+    showEstimate(AbortSignal.any([signal, leave.signal]));
   }
 
   async function showEstimate(signal) {
     if (!audience.value) return estimate.replaceChildren(el('p', {className: 'soft'}, 'Choose an audience to see how large an effect must be to show.'));
     estimate.replaceChildren(el('p', {className: 'running'}, el('progress', {ariaLabel: 'Estimating'}), 'Looking at the orders of similar customers…'));
     const where = `${JSON.stringify(audience.value)} in audiences${purpose.value && ` && consent(${JSON.stringify(purpose.value)})`}`;
-    const ask = () => call(`v1/reports/power?${new URLSearchParams({where, holdout: percent(), days: measuredDays()})}`, {signal});
     try {
-      let report = await ask();
-      const asked = percent();
-      proposed = Math.round(100 * report.rows.find(row => row.advice?.includes('proposed')).holdout);
-      if (percent() !== asked) report = await ask();
-      estimate.replaceChildren(...describeEstimate(report, isOpen()));
+      const report = await call(`v1/reports/power?${new URLSearchParams({where, holdout: percent(), days: measuredDays()})}`, {signal});
+      const proposed = Math.round(100 * report.rows.find(row => row.advice?.includes('proposed')).holdout);
+      const accept = () => { holdout.value = proposed; holdout.focus(); changed() };
+      const [headline, ...rest] = describeEstimate(report, isOpen());
+      estimate.replaceChildren(...gaps(report), headline,
+        proposed > percent() ? el('p', {}, el('button', {type: 'button', className: 'quiet', onclick: accept}, `Hold out ${proposed}%, as proposed`)) : '', ...rest);
     } catch (err) {
-      if (signal.aborted) return;
-      proposed = fallbackHoldout;
-      estimate.replaceChildren(problem(err));
+      if (!signal.aborted) estimate.replaceChildren(problem(err));
     }
-    holdout.options[0].textContent = `As proposed: ${proposed}%`;
   }
 
   async function submit(event) {
@@ -85,7 +80,6 @@ export async function newCampaign(query, signal) {
     for (const control of form.elements) control.ariaInvalid = null;
     start.disabled = true;
     try {
-      for (let awaited; !holdout.value && awaited !== estimated;) await (awaited = estimated); // a choice meanwhile starts another estimate
       const body = {
         name: freeName(title.value, taken, 'campaign'), title: title.value.trim(), audience: audience.value, participants: participants.value,
         destination: destination.value, purpose: purpose.value, holdout: percent() / 100, days: Number(days.value), window_days: measuredDays(),
@@ -119,7 +113,7 @@ function describeEstimate(report, isOpen) {
   const rows = report.rows.filter(row => row.spend_lift || row.buyers_lift);
   if (isOpen) notes.unshift('This is for today’s members. The more customers enter, the smaller the effect that shows.');
   return [
-    ...gaps(report), el('p', {className: 'remark'}, headline),
+    el('p', {className: 'remark'}, headline),
     rows.length > 0 && el('h3', {}, 'The smallest rise that shows, by the size of the holdout'),
     rows.length > 0 && table('Holdouts', [
       ['Holdout', row => el('span', {}, `${number(100 * row.holdout)}%`, el('span', {className: 'why'}, row.advice ?? ''))],
