@@ -153,7 +153,8 @@ func (s *campaignShop) awaitDrained() *footfallv1.Destination {
 // Consent and the cap apply before the split, and only the treated members are sent.
 func TestCampaignForMembers(t *testing.T) {
 	s := newCampaignShop(t)
-	s.node = s.start(t.TempDir(), s.destination("mail", "purpose: email, causes: [campaign]"))
+	list := fmt.Sprintf("- {name: list, tool: brevo, list: 5, secret: %s, url: %q, audiences: [reachable], changes: [left]}\n", testSecret, s.mailer.URL)
+	s.node = s.start(t.TempDir(), s.destination("mail", "purpose: email, causes: [campaign]")+list)
 	s.add("c", 60, true)
 	s.add("refuses", 5, false)
 	s.publish(consent("stranger", true))
@@ -189,6 +190,9 @@ func TestCampaignForMembers(t *testing.T) {
 		_, err := s.node.campaigns.Start(t.Context(), c)
 		require.ErrorContains(t, err, field+": ")
 	}
+
+	_, err = s.node.campaigns.Start(t.Context(), &footfallv1.Campaign{Name: "x", Audience: "reachable", Destination: "list"})
+	require.ErrorContains(t, err, "also the ones who would be held out")
 
 	// Neither the API nor a publisher at the log can assign a customer.
 	forged := &footfallv1.Event{
@@ -299,6 +303,67 @@ func TestCampaignForEntrants(t *testing.T) {
 		require.Len(t, calls, 1, id)
 	}
 	require.Equal(t, 5, s.ordinary)
+}
+
+// A destination that also follows the audience gets no new entry of either group while their orders
+// count, and nothing at all of held-out entrants. Its other members stay in its list.
+func TestCampaignWithholdsOrdinaryEntries(t *testing.T) {
+	local.SkipUnlessHeavy(t)
+	for _, participants := range []string{campaigns.Members, campaigns.Entrants} {
+		t.Run(participants, func(t *testing.T) {
+			s := newCampaignShop(t)
+			s.node = s.start(t.TempDir(), s.destination("mail", ""))
+			c := &footfallv1.Campaign{Name: "spring", Destination: "mail", Days: 3, WindowDays: 10, Holdout: new(0.5), Participants: participants}
+			calls := func(ids []string, call string) (all []string) {
+				for _, id := range ids {
+					all = append(all, id+" "+call)
+				}
+				return all
+			}
+			changeAll := func(ids []string, change func(string) *footfallv1.Event) {
+				var events []*footfallv1.Event
+				for _, id := range ids {
+					events = append(events, change(id))
+				}
+				s.publish(events...)
+			}
+			tick := func(date string) {
+				_, err := s.node.Tick(t.Context(), &footfallv1.TickRequest{Date: date})
+				require.NoError(t, err)
+				s.publish()
+			}
+			s.add("old", 1, false)
+			tick("2017-01-02")
+			s.expect("old0 entered event")
+			if participants == campaigns.Entrants {
+				s.begin(c)
+			}
+			ids := slices.Sorted(slices.Values(s.add("c", 40, true)))
+			listed := ids
+			if participants == campaigns.Members {
+				s.expect(calls(ids, "entered event")...)
+				c.Purpose = "email"
+				s.begin(c)
+			}
+			s.awaitCounts("spring", func(c *footfallv1.CampaignCounts) bool { return c.GetTreated()+c.GetHeldOut() == 40 })
+			treated := s.list(`treated("spring")`)
+			if s.expect(calls(treated, "entered campaign")...); participants == campaigns.Entrants {
+				listed = treated
+			}
+			s.publish(merge("old0", "renamed"))
+			s.expect("old0 left merge", "renamed entered merge")
+
+			tick("2017-01-07") // the period is over, but the orders still count
+			changeAll(ids, leave)
+			s.expect(calls(listed, "left event")...)
+			changeAll(ids, enter)
+			s.await(func(d *footfallv1.Destination) bool { return d.GetSuppressed()["in_campaign"] == 40 })
+			changeAll(ids, leave)
+			tick("2017-01-14")
+			changeAll(ids, enter)
+			s.expect(calls(ids, "entered event")...)
+		})
+	}
 }
 
 // A rebuild without the store keeps the groups in another number of shards. It sends the treated

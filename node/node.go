@@ -227,7 +227,7 @@ func New(o Options) (_ *Node, err error) {
 	n.products = products.New(n.documents, n.host.SetCatalogue, n.logger)
 	n.forecasts = forecast.New(forecast.Config{Host: n.host, Store: n.documents, Settings: n.cfg.Forecasts, Logger: n.logger, Now: n.now, Health: &n.health})
 	n.openAudiences(reg)
-	n.openCampaigns()
+	n.openCampaigns(reg)
 	n.openWarehouse(reg)
 	n.configureResync()
 	n.openAssortment()

@@ -96,6 +96,47 @@ func (c campaign) isEntry(t *footfallv1.Transition) bool {
 		t.GetRouting().GetPurpose() == "" && !t.GetRouting().GetRestored() && t.GetTime().AsTime().UnixMilli() >= c.stored.GetCreated()
 }
 
+// assignedAt returns the time of a customer's first final group; 0 without one.
+func (c campaign) assignedAt(rec behavior.Record) int64 {
+	for a := range rec.Assignments {
+		if a.Campaign == c.GetName() && a.Group.Final() {
+			return a.Time
+		}
+	}
+	return 0
+}
+
+// windowEnd returns when the orders of a customer who was assigned at a time stop counting.
+func (c campaign) windowEnd(assigned int64) int64 {
+	return assigned + int64(c.GetWindowDays())*dayMillis
+}
+
+// covers reports whether a transition was decided after the campaign's start, before its stop, and
+// before a time of the shop.
+func (c campaign) covers(t *footfallv1.Transition, until int64) bool {
+	decided, stopped := t.GetTime().AsTime().UnixMilli(), c.stored.GetStopped()
+	if stopped != 0 { // the stop has moved the end of the period
+		return decided >= c.stored.GetCreated() && decided <= stopped
+	}
+	return decided >= c.stored.GetCreated() && t.GetAsOf().AsTime().UnixMilli() < until
+}
+
+// withholds reports whether the campaign keeps an ordinary transition of its audience from its
+// destination, while the campaign runs or the customer's orders count. Neither group gets new
+// entries, so that the groups differ only by the campaign. Exits, changed IDs and resynchronisations
+// keep a list right, and are withheld only for held-out entrants, who are in no list.
+func (c campaign) withholds(t *footfallv1.Transition, rec behavior.Record) bool {
+	group, assigned := rec.Group(c.GetName()), c.assignedAt(rec)
+	if !group.Final() || !c.covers(t, max(c.GetEnds().AsTime().UnixMilli(), c.windowEnd(assigned))) {
+		return false
+	}
+	unlisted := c.GetParticipants() == Entrants && group == behavior.HeldOut
+	if t.GetChange() != audiences.Entered { // the receiver may have an earlier entry, or another ID's
+		return unlisted && t.GetAsOf().AsTime().UnixMilli() > assigned && len(rec.Aliases()) == 0
+	}
+	return unlisted || t.GetPreviousCustomerId() == "" && t.GetCause() != audiences.Resync.String()
+}
+
 // assignment returns the event that puts a customer into a group.
 func (c campaign) assignment(id string, rec behavior.Record, group behavior.Group, at int64) *footfallv1.Event {
 	return &footfallv1.Event{

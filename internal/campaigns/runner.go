@@ -501,6 +501,9 @@ func (r *runner) assign(ctx context.Context, c campaign, ids []string) ([]custom
 			if result.Outcome == behavior.Refused && !result.Erased {
 				r.o.Logger.Warn("an assignment was refused: the customer takes no part", "campaign", c.GetName(), "reason", result.FieldError)
 			}
+			if result.Outcome == behavior.Applied {
+				r.assignments.WithLabelValues(events[i].GetCampaignAssigned().GetGroup()).Inc()
+			}
 			decided[events[i].GetCustomerId()] = result.Outcome != behavior.Repeated
 		}
 	}

@@ -3,9 +3,9 @@ package campaigns
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"footfall/actors"
-	"footfall/actors/audiences"
 	"footfall/behavior"
 	"footfall/messages/footfallv1"
 )
@@ -18,7 +18,8 @@ const (
 	reasonErased = "erased"
 )
 
-// Load reads the definitions unless they were read before. Until then, Replaces may be wrong.
+// Load reads the definitions unless they were read before. Until then, Replaces and Withholds may
+// be wrong.
 func (s *Service) Load(ctx context.Context) error {
 	if s.known.Load() != nil {
 		return nil
@@ -27,21 +28,36 @@ func (s *Service) Load(ctx context.Context) error {
 }
 
 // Replaces reports whether a destination must not get an audience's entry, because a campaign for
-// entrants sends to it instead. The entry would reveal customers who are held out.
+// entrants takes the entry and sends to that destination itself.
 func (s *Service) Replaces(destination string, t *footfallv1.Transition) bool {
-	if t.GetChange() != audiences.Entered || t.GetCampaign() != "" {
-		return false
-	}
-	for _, c := range s.definitions().all {
-		if c.GetParticipants() != Entrants || c.GetDestination() != destination || c.GetAudience() != t.GetAudience() {
+	return slices.ContainsFunc(s.definitions().byRoute[route{t.GetAudience(), destination}], func(c campaign) bool {
+		return c.GetParticipants() == Entrants && c.isEntry(t) && c.covers(t, c.GetEnds().AsTime().UnixMilli())
+	})
+}
+
+// Withholds reports whether a destination must not get an audience's ordinary transition, because
+// the customer is in a group of a campaign for them. After an error the caller retries.
+func (s *Service) Withholds(ctx context.Context, destination string, t *footfallv1.Transition) (bool, error) {
+	var a *actors.Answer
+	for _, c := range s.definitions().byRoute[route{t.GetAudience(), destination}] {
+		if c.GetHoldout() == 0 || !c.covers(t, c.windowEnd(c.GetEnds().AsTime().UnixMilli())) {
 			continue
 		}
-		decided, stopped := t.GetTime().AsTime().UnixMilli(), c.stored.GetStopped()
-		if decided >= c.stored.GetCreated() && (decided <= stopped || stopped == 0 && t.GetAsOf().AsTime().Before(c.GetEnds().AsTime())) {
-			return true
+		if a == nil {
+			var err error
+			a, err = s.o.Host.Ask(ctx, t.GetRecordId())
+			if _, unknown := errors.AsType[*actors.NotFoundError](err); unknown {
+				return false, nil
+			}
+			if err != nil {
+				return false, err
+			}
+		}
+		if c.withholds(t, a.Record) {
+			return true, nil
 		}
 	}
-	return false
+	return false, nil
 }
 
 // Check returns why a campaign's transition must not be sent now: campaign_ended, no_consent,

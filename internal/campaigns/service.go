@@ -16,6 +16,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -49,6 +50,7 @@ const (
 	maxCapDays           = 365
 	maxTitle             = 100
 
+	defaultCap, defaultCapDays = 3, 7
 	defaultHoldout, maxHoldout = 0.1, 0.9
 	// maxRunning bounds the work for each transition, and maxCampaigns the size of the definitions.
 	maxRunning, maxCampaigns = 100, 5000
@@ -79,6 +81,9 @@ type Audiences interface {
 type Destinations interface {
 	// Purpose returns the purpose of a destination, and whether the destination exists.
 	Purpose(name string) (purpose string, ok bool)
+	// ListedAudience returns the audience whose members a destination keeps in the list of a mail
+	// tool; "" if there is none.
+	ListedAudience(name string) string
 	// Follows reports whether a destination gets the transitions that a shard stores from now on.
 	Follows(name string, shard int) bool
 }
@@ -92,6 +97,7 @@ type Options struct {
 	Destinations Destinations
 	Now          func() time.Time
 	Logger       *slog.Logger
+	Registry     prometheus.Registerer
 	Health       *health.Monitor
 }
 
@@ -99,6 +105,8 @@ type Options struct {
 // Its methods may be called from any goroutine.
 type Service struct {
 	o Options
+	// assignments counts the decisions of this node, by group.
+	assignments *prometheus.CounterVec
 	// syncing is held while the definitions are read, so that older ones never replace newer ones.
 	syncing sync.Mutex
 	// known is nil before the first Sync.
@@ -115,14 +123,20 @@ type definitions struct {
 	// version changes with every document.
 	version string
 	byName  map[string]campaign
+	byRoute map[route][]campaign
 	// all has the oldest first.
 	all   []campaign
 	limit *footfallv1.FrequencyCap
 }
 
+// route is the audience and the destination of a campaign.
+type route struct{ audience, destination string }
+
 // New returns a service that has read nothing yet: see [Service.Sync].
 func New(o Options) *Service {
-	return &Service{o: o, runners: map[int]*runner{}, searches: make(chan struct{}, maxSearches)}
+	s := &Service{o: o, runners: map[int]*runner{}, searches: make(chan struct{}, maxSearches)}
+	s.registerMetrics()
+	return s
 }
 
 func (s *Service) definitions() *definitions {
@@ -169,7 +183,10 @@ func (s *Service) Sync(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("campaigns cannot be read: %w", err)
 	}
-	next := &definitions{version: version.String(), byName: map[string]campaign{}, limit: &footfallv1.FrequencyCap{Campaigns: 3, Days: 7}}
+	next := &definitions{
+		version: version.String(), byName: map[string]campaign{}, byRoute: map[route][]campaign{},
+		limit: &footfallv1.FrequencyCap{Campaigns: defaultCap, Days: defaultCapDays},
+	}
 	if len(limit.Body) > 0 {
 		if err := proto.Unmarshal(limit.Body, next.limit); err != nil {
 			return fmt.Errorf("the frequency cap is damaged: %w; set it again", err)
@@ -182,6 +199,8 @@ func (s *Service) Sync(ctx context.Context) error {
 		}
 		c := campaign{stored.GetCampaign(), stored}
 		next.byName[d.Name], next.all = c, append(next.all, c)
+		r := route{c.GetAudience(), c.GetDestination()}
+		next.byRoute[r] = append(next.byRoute[r], c)
 	}
 	slices.SortStableFunc(next.all, func(a, b campaign) int { return cmp.Compare(a.stored.GetCreated(), b.stored.GetCreated()) })
 	s.known.Store(next)
@@ -254,11 +273,15 @@ func (s *Service) needsAudience(c campaign) bool {
 	return c.GetParticipants() == Entrants || !allAssigned(c.stored)
 }
 
+// running returns the campaigns that run at a time of the shop.
+func (s *Service) running(at int64) []campaign {
+	return slices.DeleteFunc(slices.Clone(s.definitions().all), func(c campaign) bool { return !c.runsAt(at) })
+}
+
 // Using returns the names of the running campaigns that still take customers from an audience.
 func (s *Service) Using(audience string) (names []string) {
-	at := s.shopTime()
-	for _, c := range s.definitions().all {
-		if c.GetAudience() == audience && c.runsAt(at) && s.needsAudience(c) {
+	for _, c := range s.running(s.shopTime()) {
+		if c.GetAudience() == audience && s.needsAudience(c) {
 			names = append(names, c.GetName())
 		}
 	}
@@ -346,14 +369,10 @@ func isWithin(v, low, high float64) bool { return v >= low && v <= high }
 
 // checkStart checks a campaign against the cluster, at a time of the shop.
 func (s *Service) checkStart(c *footfallv1.Campaign, at int64) *messages.FieldError {
-	all, running := s.definitions().all, 0
-	for _, other := range all {
-		if other.runsAt(at) {
-			running++
-		}
-	}
+	all, running := s.definitions().all, len(s.running(at))
 	audience := s.o.Audiences.Get(c.GetAudience())
 	purpose, known := s.o.Destinations.Purpose(c.GetDestination())
+	listed := s.o.Destinations.ListedAudience(c.GetDestination())
 	switch {
 	case audience == nil:
 		return fieldError("audience", "there is no audience %q; 'footfall audiences' lists them", c.GetAudience())
@@ -363,6 +382,10 @@ func (s *Service) checkStart(c *footfallv1.Campaign, at int64) *messages.FieldEr
 		return fieldError("destination", "there is no destination %q; 'footfall destinations' lists them", c.GetDestination())
 	case purpose != "" && purpose != c.GetPurpose():
 		return fieldError("purpose", "the destination %s needs consent to %q, not %q; choose that purpose, or another destination", c.GetDestination(), purpose, c.GetPurpose())
+	case listed != "" && listed != c.GetAudience():
+		return fieldError("destination", "the list of %s holds the members of %s, and cannot tell them from this campaign's customers; choose a destination that gets only campaigns", c.GetDestination(), listed)
+	case listed != "" && c.GetParticipants() == Members && c.GetHoldout() > 0:
+		return fieldError("destination", "the list of %s has the members of %s already, also the ones who would be held out; choose a destination that gets only campaigns", c.GetDestination(), listed)
 	case running >= maxRunning:
 		return fieldError("name", "%d campaigns are running; stop one first", running)
 	case len(all) >= maxCampaigns:

@@ -17,6 +17,9 @@ type Campaigns interface {
 	Load(ctx context.Context) error
 	// Replaces reports whether a campaign sends to a destination instead of an audience's entry.
 	Replaces(destination string, t *footfallv1.Transition) bool
+	// Withholds reports whether a destination must not get an ordinary transition, because its
+	// customer is in a group of a campaign.
+	Withholds(ctx context.Context, destination string, t *footfallv1.Transition) (bool, error)
 	// Check returns the reason for suppressing a campaign's transition, or "".
 	Check(ctx context.Context, t *footfallv1.Transition) (reason string, err error)
 	// WasReceived reports whether the customer has received the campaign of a transition.
@@ -25,10 +28,12 @@ type Campaigns interface {
 	Received(ctx context.Context, t *footfallv1.Transition) error
 }
 
-// The reasons for which only the transitions of campaigns are suppressed.
+// The reasons for which campaigns suppress transitions.
 const (
 	campaignEnded suppression = "campaign_ended"
 	frequencyCap  suppression = "frequency_cap"
+	// inCampaign: the transition is an ordinary one, and would disturb the groups of a campaign.
+	inCampaign suppression = "in_campaign"
 )
 
 // SetCampaigns connects the service to the campaigns. Call it before Run.
@@ -56,6 +61,16 @@ func (s *Service) Purpose(name string) (purpose string, ok bool) {
 	return d.Purpose, true
 }
 
+// ListedAudience returns the audience whose members a destination keeps in the list of a mail tool;
+// "" if there is none.
+func (s *Service) ListedAudience(name string) string {
+	d, err := s.find(name)
+	if err != nil || !tools[d.Tool].keepsList || len(d.Audiences) == 0 || d.getsOnlyCampaigns() {
+		return ""
+	}
+	return d.Audiences[0]
+}
+
 // Follows reports whether a destination gets the transitions that a shard of this node stores from
 // now on.
 func (s *Service) Follows(name string, shard int) bool {
@@ -70,8 +85,18 @@ func (d *destination) isReplaced(t *footfallv1.Transition) bool {
 	return d.campaigns != nil && d.campaigns.Replaces(d.Name, t)
 }
 
-// checkCampaign returns nil if a campaign's transition may be sent now.
+// checkCampaign returns nil if the campaigns allow a transition to be sent now.
 func (w *worker) checkCampaign(ctx context.Context, t *footfallv1.Transition) error {
+	if w.d.campaigns == nil {
+		return nil
+	}
+	if t.GetCampaign() == "" {
+		withheld, err := w.d.campaigns.Withholds(ctx, w.d.Name, t)
+		if withheld {
+			return inCampaign
+		}
+		return err
+	}
 	reason, err := w.d.campaigns.Check(ctx, t)
 	if err == nil && reason != "" {
 		return suppression(reason)

@@ -302,7 +302,11 @@ func (d *Destination) selectsCause(cause string) bool {
 
 // keepsList reports whether the receiver gets entries and exits, and so may keep a list of members.
 func (d *Destination) keepsList() bool {
-	return d.selectsChange(audiences.Entered) && d.selectsChange(audiences.Left) && !slices.Equal(d.Causes, []string{campaignCause})
+	return d.selectsChange(audiences.Entered) && d.selectsChange(audiences.Left) && !d.getsOnlyCampaigns()
+}
+
+func (d *Destination) getsOnlyCampaigns() bool {
+	return slices.Equal(d.Causes, []string{campaignCause})
 }
 
 func (d *Destination) selectsChange(change string) bool {

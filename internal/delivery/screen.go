@@ -37,7 +37,7 @@ const (
 	ignored suppression = "ignored"
 )
 
-var suppressions = []suppression{noConsent, erased, merged, noAddress, ignored, campaignEnded, frequencyCap}
+var suppressions = []suppression{noConsent, erased, merged, noAddress, ignored, campaignEnded, frequencyCap, inCampaign}
 
 func (s suppression) Error() string { return "the entry is suppressed: " + string(s) }
 
@@ -110,12 +110,9 @@ func screenFeed(customers Customers, shard int, all []*footfallv1.Transition) ([
 // screen checks a transition against the customer's current state, right before each call. It
 // returns the transition to send, a [suppression], or an error after which the caller retries.
 func (w *worker) screen(ctx context.Context, t *footfallv1.Transition) (*footfallv1.Transition, error) {
-	var consentErr error
-	if t.GetCampaign() != "" {
-		consentErr = w.checkCampaign(ctx, t)
-	}
-	if w.d.Purpose != "" && isEntry(t) && consentErr == nil {
-		consentErr = w.checkConsent(ctx, t)
+	checkErr := w.checkCampaign(ctx, t)
+	if w.d.Purpose != "" && isEntry(t) && checkErr == nil {
+		checkErr = w.checkConsent(ctx, t)
 	}
 	isErased, err := findErased(w.d.customers, w.log.shard, t)
 	switch {
@@ -123,8 +120,8 @@ func (w *worker) screen(ctx context.Context, t *footfallv1.Transition) (*footfal
 		return nil, err
 	case isErased[0] && isEntry(t):
 		return nil, erased
-	case consentErr != nil:
-		return nil, consentErr
+	case checkErr != nil && !isErased[0]:
+		return nil, checkErr
 	}
 	return publicForm(t, isErased[0]), nil
 }
@@ -164,12 +161,12 @@ func (w *worker) suppress(t *footfallv1.Transition, reason suppression) {
 	p := w.position
 	delete(w.pending, t.GetSequence())
 	w.written = false
-	if !isEntry(t) { // an exit that a mail tool cannot use
+	if !isEntry(t) { // an exit that the destination cannot use
 		return
 	}
 	w.countSuppressed(reason)
 	maybeSent := t.GetSequence() <= p.GetMaybeSent() || t.GetCause() == audiences.Resync.String()
-	if (reason == noConsent || reason == merged) && t.GetCampaign() == "" && !maybeSent && len(p.GetSuppressed()) < maxSuppressed {
+	if (reason == noConsent || reason == merged || reason == inCampaign) && t.GetCampaign() == "" && !maybeSent && len(p.GetSuppressed()) < maxSuppressed {
 		p.Suppressed = append(p.Suppressed, &footfallv1.SuppressedEntry{Sequence: t.GetSequence(), Membership: membershipOf(t)})
 	}
 }

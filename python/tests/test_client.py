@@ -84,6 +84,13 @@ def test_lists_are_read_to_their_end(shop: footfall.Client, monkeypatch: pytest.
     assert set(shop.customers(f"{BUYERS} && since(page_view) > days(1)")["since(page_view)"]) == {float("inf")}
     assert shop.customers("purchases > 9").dtypes.equals(shop.customers(BUYERS).dtypes)
     assert "customer_id" in shop.audience("first_order")
+    assert list(shop.audience("first_order", columns="email")) == ["customer_id", "email"]
+    chosen = shop.customers(BUYERS, columns=["spend", "purchases > 1", "last_purchase", "purchases"], order="spend")
+    assert dict(zip(chosen["customer_id"], chosen["spend"], strict=True)) == SPEND
+    assert chosen["purchases > 1"].tolist() == [False, False, True]
+    assert chosen["purchases"].tolist() == [1, 1, 2]
+    assert chosen["last_purchase"].dt.month.tolist() == [4, 3, 3]
+    assert list(shop.customers(search="RIC")["customer_id"]) == ["rich"]
 
 
 @slow
@@ -117,6 +124,9 @@ def test_a_campaign(shop: footfall.Client) -> None:
     shop._transport.call("PUT", "/v1/audiences/buyers", body=json.dumps({"where": BUYERS}).encode())
     assert shop.start_campaign("hello", "buyers", purpose="sms", holdout=0)["state"] == "running"
     assert shop.treated("hello")["customer_id"].tolist() == ["a/b ü"]
+    assert shop.treated("hello", columns="email")["email"].isna().tolist() == [True]
+    assert shop.audience("buyers", consent="sms")["customer_id"].tolist() == ["a/b ü"]
+    assert shop.customers(consent="sms")["customer_id"].tolist() == ["a/b ü"]
     assert shop.stop_campaign("hello")["counts"]["suppressed"] == {"no_consent": 2}
 
 

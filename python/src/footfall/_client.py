@@ -171,12 +171,24 @@ class Client:
         return frame
 
     def customers(
-        self, where: str = "", *, order: str = "", limit: int | None = None, guests: bool = False
+        self,
+        where: str = "",
+        *,
+        columns: str | Sequence[str] = (),
+        consent: str = "",
+        search: str = "",
+        order: str = "",
+        limit: int | None = None,
+        guests: bool = False,
     ) -> pd.DataFrame:
-        """Returns the customers for whom an expression is true, with a column for each variable that it reads.
+        """Returns the customers for whom an expression is true.
 
         Args:
             where: an expression, such as "spend_84 > 200"; by default all customers.
+            columns: the columns after customer_id: expressions, names of attributes, or email. By default the list has
+                a summary, and each variable that where and order read.
+            consent: only customers who consent to this purpose now, such as "email".
+            search: only customers who have each of these words in an ID or attribute.
             order: a numeric expression to sort by, the highest first; with " asc" at its end the lowest.
             limit: the maximum number of customers; by default there is none.
             guests: include visitors without an account.
@@ -187,15 +199,20 @@ class Client:
         # A node would read all customers for each page of a long sorted list.
         sort_here = bool(order) and (limit is None or limit > _PAGE_SIZE)
         query = {"where": where, "order": order, "guests": guests, "unsorted": sort_here}
+        query |= {"columns": _join(columns), "consent": consent, "search": search}
         frame, missing = self._list("/v1/customers", query, None if sort_here else limit)
         if sort_here and "order" in frame:
             ascending = order.rstrip().endswith(" asc")
             frame = frame.sort_values(["order", "customer_id"], ascending=[ascending, True], ignore_index=True)
         return _require_complete(frame.iloc[:limit], missing)
 
-    def audience(self, name: str, *, limit: int | None = None) -> pd.DataFrame:
-        """Returns the members of an audience, as `customers` does."""
-        return _require_complete(*self._list(f"/v1/audiences/{quote(name, safe='')}/customers", {}, limit))
+    def audience(
+        self, name: str, *, columns: str | Sequence[str] = (), consent: str = "", limit: int | None = None
+    ) -> pd.DataFrame:
+        """Returns the members of an audience in its order, as `customers` does."""
+        order = self.get(f"/v1/audiences/{quote(name, safe='')}")["order"]
+        query = {"audience": name, "order": order, "columns": _join(columns), "consent": consent}
+        return _require_complete(*self._list("/v1/customers", query, limit))
 
     def likely_buyers(self, of: str, *, limit: int = 100, where: str = "") -> pd.DataFrame:
         """Returns the customers who are most likely to buy something, each with a reason, as `customers` does.
@@ -211,7 +228,7 @@ class Client:
         """Reads the pages of a list of customers. It also returns the shards that did not answer."""
         if limit is not None and limit < 1:
             raise ValueError(f"limit: must be at least 1, not {limit}")
-        customers, missing, page = list[JSON](), set[int](), None
+        customers, columns, missing, page = list[JSON](), list[JSON](), set[int](), None
         while page != "" and len(customers) != limit:
             size = min(_PAGE_SIZE, limit - len(customers)) if limit else _PAGE_SIZE
             answer = self.get(path, **query, limit=size, page=page)
@@ -219,8 +236,8 @@ class Client:
                 warn(text)
             customers += answer["customers"]
             missing.update(answer["missing"])
-            page = answer["next_page"]
-        return _frames.of_customers(customers), missing
+            columns, page = answer["columns"], answer["next_page"]
+        return _frames.of_cells(customers, columns) if columns else _frames.of_customers(customers), missing
 
     def report(self, name: str, **parameters: str | int | date | Sequence[str]) -> pd.DataFrame:
         """Returns a report, which includes the events that this client has published.
@@ -281,7 +298,7 @@ class Client:
         """Stops a campaign permanently, and returns it. Its groups stay."""
         return self._transport.call("POST", _campaign_path(name) + ":stop", body=b"{}")
 
-    def treated(self, name: str) -> pd.DataFrame:
+    def treated(self, name: str, *, columns: str | Sequence[str] = ()) -> pd.DataFrame:
         """Returns the treated customers of a campaign who may be contacted now, as `customers` does.
 
         It first waits until all members of the audience have their group.
@@ -293,7 +310,8 @@ class Client:
             if campaign["problem"]:
                 raise FootfallError(f"campaign {name}: {campaign['problem']}")
             time.sleep(_POLL_INTERVAL)
-        frame, missing = self._list("/v1/customers", {"where": campaign["treated_rule"], "guests": True}, None)
+        query = {"where": campaign["treated_rule"], "guests": True, "columns": _join(columns)}
+        frame, missing = self._list("/v1/customers", query, None)
         return _require_complete(frame, missing.union(campaign["counts"]["missing_shards"]))
 
     def recommend(
@@ -375,6 +393,11 @@ class Client:
 
 def _customer_path(customer_id: str, call: str) -> str:
     return f"/v1/customers/{quote(str(customer_id), safe='')}/{call}"
+
+
+def _join(columns: str | Sequence[str]) -> str | None:
+    """Returns columns as a query parameter; None for the default ones."""
+    return (columns if isinstance(columns, str) else ",".join(columns)) or None
 
 
 def _campaign_path(name: str) -> str:

@@ -73,6 +73,20 @@ def of_customers(customers: Sequence[JSON]) -> pd.DataFrame:
     return of_rows(rows, columns)
 
 
+def of_cells(customers: Sequence[JSON], columns: Sequence[JSON]) -> pd.DataFrame:
+    """Returns a list of customers with the chosen columns, and the value of its order if it has one."""
+    frame = of_rows(customers, {"customer_id": "text"})
+    for i, column in enumerate(columns):
+        cells, kind = [c["cells"][i] or None for c in customers], column["type"]
+        if kind == "boolean":
+            frame[column["name"]] = pd.Series([cell and cell == "true" for cell in cells], dtype="boolean")
+        else:
+            frame[column["name"]] = _column(cells, "number" if kind == "days" else kind)
+    if any(c.get("order") is not None for c in customers):
+        frame["order"] = _column([c.get("order") for c in customers], "number")
+    return frame
+
+
 def of_profiles(profiles: Sequence[JSON]) -> pd.DataFrame:
     """Returns a row for each profile: totals, scores by model, and features."""
     columns = {"customer_id": "text", "purchases": "count", "spend": "money", "segment": "text"}

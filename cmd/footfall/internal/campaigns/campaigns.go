@@ -149,6 +149,8 @@ func printCampaign(ctx context.Context, app *cli.App, node *client.Client, c *fo
 	}
 	if c.GetDestination() == "" {
 		fmt.Fprintf(app.Out, "'footfall campaigns download %s' writes the treated customers as CSV.\n", c.GetName())
+	} else if counts.GetReceived() < counts.GetTreated() {
+		fmt.Fprintf(app.Out, "The other treated customers wait for %s, or were not sent; 'footfall destinations' counts them by reason.\n", c.GetDestination())
 	}
 	fmt.Fprintf(app.Out, "'footfall report lift --campaign %s' shows the result.\n", c.GetName())
 	return cli.MissingShardsError(counts.GetMissingShards())

@@ -101,7 +101,7 @@ func runStart(ctx context.Context, app *cli.App, opts *startOptions) error {
 	if err != nil {
 		return err
 	}
-	if err := readDestination(ctx, app, c, campaign); err != nil {
+	if err := readDestinations(ctx, app, c, campaign); err != nil {
 		return err
 	}
 	if campaign.GetPurpose() == "" {
@@ -131,24 +131,27 @@ func runStart(ctx context.Context, app *cli.App, opts *startOptions) error {
 	return printCampaign(ctx, app, c, started)
 }
 
-// readDestination takes the default purpose from the campaign's destination. It warns if the
-// destination also gets the audience's entries, because these include the held-out customers.
-func readDestination(ctx context.Context, app *cli.App, c *client.Client, campaign *footfallv1.Campaign) error {
+// readDestinations takes the default purpose from the campaign's destination. It warns of the
+// destinations that get held-out customers, because they follow the audience.
+func readDestinations(ctx context.Context, app *cli.App, c *client.Client, campaign *footfallv1.Campaign) error {
 	list, err := c.ListDestinations(ctx, &footfallv1.ListDestinationsRequest{})
 	if err != nil {
 		return err
 	}
 	for _, d := range list.GetDestinations() {
-		if d.GetName() != campaign.GetDestination() {
-			continue
-		}
-		if campaign.GetPurpose() == "" {
+		own := d.GetName() == campaign.GetDestination()
+		if own && campaign.GetPurpose() == "" {
 			campaign.Purpose = d.GetPurpose()
 		}
-		selectsAudience := len(d.GetAudiences()) == 0 || slices.Contains(d.GetAudiences(), campaign.GetAudience())
-		withheld := campaign.GetParticipants() == entrants // the campaign replaces the entries
-		if selectsAudience && !withheld && campaign.GetHoldout() > 0 && !slices.Equal(d.GetCauses(), []string{"campaign"}) {
-			fmt.Fprintf(app.Err, "warning: %s is also told of everybody who enters %s, including the held out; write only to those with the cause campaign, or give it causes: [campaign]\n",
+		follows := (len(d.GetAudiences()) == 0 || slices.Contains(d.GetAudiences(), campaign.GetAudience())) &&
+			(len(d.GetChanges()) == 0 || slices.Contains(d.GetChanges(), "entered")) && !slices.Equal(d.GetCauses(), []string{"campaign"})
+		switch forEntrants := campaign.GetParticipants() == entrants; {
+		case !follows || campaign.GetHoldout() == 0:
+		case own && !forEntrants:
+			fmt.Fprintf(app.Err, "warning: %s also follows %s, so it may already have customers who will be held out; write only to the customers that this campaign sends\n",
+				d.GetName(), campaign.GetAudience())
+		case !own && forEntrants:
+			fmt.Fprintf(app.Err, "warning: %s still gets everybody who enters %s, including the held out; make sure that it does not send them the same offer\n",
 				d.GetName(), campaign.GetAudience())
 		}
 	}
@@ -171,10 +174,14 @@ func printEstimate(ctx context.Context, app *cli.App, c *client.Client, campaign
 			days = min(days, defaultDays)
 		}
 	}
+	percent := 100 * campaign.GetHoldout()
+	if percent > 0 { // the report takes whole numbers
+		percent = max(1, percent)
+	}
 	ctx, cancel := context.WithTimeout(ctx, estimateTimeout)
 	defer cancel()
 	report, err := c.GetReport(ctx, &footfallv1.GetReportRequest{Name: "power", Parameters: map[string]string{
-		"where": where, "holdout": fmt.Sprintf("%.0f", max(1, 100*campaign.GetHoldout())), "days": strconv.Itoa(int(days)),
+		"where": where, "holdout": fmt.Sprintf("%.0f", percent), "days": strconv.Itoa(int(days)),
 	}})
 	if err != nil {
 		return err

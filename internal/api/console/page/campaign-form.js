@@ -50,8 +50,9 @@ export async function newCampaign(query, signal) {
     cautions.replaceChildren(...[
       !purpose.value && `Consent is not checked${purposes.length ? '' : ', because Footfall knows of no customer’s consent'}. Make sure that you may write to these customers.`,
       target && target.state !== 'running' && `The destination ${target.name} is ${target.state}. Customers wait until it works again.`,
-      target && audience.value && !isOpen() && holdout.value !== '0' && getsEntries(target, audience.value)
-        && `${target.name} is also told of everybody who enters this audience, including the held-out customers. Make sure that it writes only to the customers of this campaign.`,
+      ...destinations.filter(d => audience.value && percent() > 0 && getsEntries(d, audience.value)).map(d => d === target
+        ? !isOpen() && `${d.name} also follows this audience, so it may already have customers who will be held out. Make sure that it writes only to the customers that this campaign sends.`
+        : isOpen() && `${d.name} still gets everybody who enters this audience, including the held-out customers. Make sure that it does not send them the same offer.`),
     ].filter(Boolean).map(text => el('p', {className: 'caution'}, text)));
     leave?.abort();
     leave = new AbortController();
@@ -105,8 +106,8 @@ export async function newCampaign(query, signal) {
   return [el('h1', {}, 'New campaign'), form];
 }
 
-// getsEntries reports whether a destination gets an audience's ordinary transitions, which include the held-out customers.
-const getsEntries = ({audiences, causes}, audience) => (!audiences.length || audiences.includes(audience)) && causes.join() !== 'campaign';
+// getsEntries reports whether a destination gets an audience's ordinary entries, which include the held-out customers.
+const getsEntries = ({audiences, changes, causes}, audience) => (!audiences.length || audiences.includes(audience)) && changes.join() !== 'left' && causes.join() !== 'campaign';
 
 function describeEstimate(report, isOpen) {
   const [headline, ...notes] = report.notes, rise = lift => lift ? `+${number(100 * lift)}%` : '–';

@@ -128,10 +128,13 @@ const suppressions = {
   frequency_cap: () => ['Left out: frequency cap', 'They had been in too many campaigns lately.'],
 };
 
+const describeSends = (destination, received, treated) => el('span', {}, `${number(received)} of them have been sent to ${destination}. `,
+  +received < +treated && el('a', {href: `#/${path('destinations', destination)}`}, 'See why the others have not.'));
+
 function describeGroups(c) {
   const {treated, held_out: heldOut, merged, suppressed, received, assigning, missing_shards: shards} = c.counts;
   const rows = [
-    ['Treated', c.destination ? `${number(received)} of them have been sent to ${c.destination}.` : 'They are in the download.', treated],
+    ['Treated', c.destination ? describeSends(c.destination, received, treated) : 'They are in the download.', treated],
     c.holdout > 0 && ['Held out', 'Chosen at random. They get nothing from this campaign.', heldOut],
     ...Object.entries(suppressed).sort().map(([reason, n]) => [...suppressions[reason]?.(c) ?? [`Left out: ${title(reason)}`, ''], n]),
     merged > 0 && ['Merged across groups', 'One person with IDs in both groups. They get nothing more, and count in neither.', merged],

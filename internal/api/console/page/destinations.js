@@ -14,6 +14,7 @@ const states = {
 const reasons = {
   no_consent: 'No consent', erased: 'Erased', merged: 'Merged with another customer', no_address: 'No e-mail address',
   ignored: 'Unknown to the mail tool, or in its list already', campaign_ended: 'The campaign had ended', frequency_cap: 'Too many campaigns',
+  in_campaign: 'In a group of a campaign for this audience',
 };
 const fields = {email: 'e-mail address', new_products: 'new products to try'};
 const periods = [['the last hour', 1], ['the last day', 24], ['the last 7 days', 168]];
