@@ -61,4 +61,11 @@ func TestFrequencyCap(t *testing.T) {
 	require.True(t, isCapped(1, 16), "a late send counts from its time")
 	require.False(t, isCapped(1, 17))
 	require.False(t, isCapped(0, 10))
+
+	one := &footfallv1.FrequencyCap{Campaigns: 1, Days: 7}
+	apply(named("waits").assignment("ann", rec, behavior.Treated, start+20*dayMillis))
+	require.False(t, named("waits").exceedsCap(rec, one, start+27*dayMillis))
+	apply(named("later").assignment("ann", rec, behavior.Treated, start+28*dayMillis))
+	require.True(t, named("waits").exceedsCap(rec, one, start+28*dayMillis), "both would be sent at once")
+	require.False(t, named("later").exceedsCap(rec, one, start+28*dayMillis))
 }

@@ -88,8 +88,7 @@ func (s *Service) Check(ctx context.Context, t *footfallv1.Transition) (reason s
 		return reasonErased, nil
 	case !c.hasConsent(a.Record, a.AsOf):
 		return behavior.NoConsent.String(), nil
-	case !a.Record.Received(c.GetName()) && reachesCap(a.Record, s.definitions().limit, a.AsOf, false):
-		// The send has waited, or other IDs of the person have received campaigns.
+	case c.exceedsCap(a.Record, s.definitions().limit, a.AsOf):
 		return behavior.Capped.String(), nil
 	}
 	return "", nil

@@ -204,3 +204,19 @@ func TestConnections(t *testing.T) {
 	defer mu.Unlock()
 	require.LessOrEqual(t, peak, 2)
 }
+
+// Reading the fields of a batch takes time. A delay that the receiver requests meanwhile holds for it.
+func TestPreparedCallHonoursDelay(t *testing.T) {
+	r, sizes := receiveBatches(t, func([]string) int { return http.StatusOK })
+	config := r.destination("crm")
+	config.Batch = 2
+	o := own(t, openStore(t), 1, func(*Options) {}, config)
+	d := o.service.destinations[0]
+	a := &attempt{ctx: t.Context(), worker: o.service.workers(d)[0], stored: transition("ann", 0)}
+	d.call(t.Context(), func() []*attempt {
+		d.gate.report(&notReceivedError{throttling: true}, time.Hour, false)
+		return []*attempt{a}
+	})
+	require.ErrorIs(t, a.err, errNoResult)
+	require.Empty(t, sizes())
+}

@@ -131,6 +131,12 @@ func (d *destination) call(ctx context.Context, take func() []*attempt) {
 		defer context.AfterFunc(a.ctx, cancel)()
 	}
 	taken = d.prepare(callCtx, taken)
+	if _, wait := d.gate.state(); wait > 0 { // the receiver has requested a delay meanwhile
+		for _, a := range taken {
+			a.err = errNoResult
+		}
+		return
+	}
 	if len(taken) == 0 {
 		return
 	}

@@ -102,8 +102,12 @@ func printDestinations(app *cli.App, all []*footfallv1.Destination) error {
 		if d.GetOldestSeconds() > 0 {
 			oldest = format.Duration(time.Duration(d.GetOldestSeconds() * float64(time.Second)))
 		}
+		audiences := cmp.Or(strings.Join(d.GetAudiences(), ", "), "all")
+		if slices.Equal(d.GetCauses(), []string{"campaign"}) {
+			audiences = "only campaigns"
+		}
 		t.AppendRow(table.Row{
-			d.GetName(), d.GetUrl(), cmp.Or(strings.Join(d.GetAudiences(), ", "), "all"), cmp.Or(format.Printable(d.GetPurpose()), "-"),
+			d.GetName(), d.GetUrl(), audiences, cmp.Or(format.Printable(d.GetPurpose()), "-"),
 			d.GetState(), format.Count(d.GetWaiting()), oldest,
 			format.Count(d.GetDelivered()), format.Count(d.GetFailed()), format.Count(d.GetLost()), formatSuppressed(d.GetSuppressed()),
 			format.Printable(format.OneLine(d.GetLastError())),
