@@ -80,8 +80,8 @@ func reachesCap(rec behavior.Record, limit *footfallv1.FrequencyCap, at int64, a
 }
 
 // exceedsCap reports whether sending a treated customer at a time would exceed the cap, because the
-// send has waited, or other IDs of the person have received campaigns. An assignment from before the
-// cap's period no longer reserves a place, so later assignments come first.
+// send has waited, or other IDs of the person have received campaigns. An assignment from before
+// the cap's period no longer reserves a place, so later assignments come first.
 func (c campaign) exceedsCap(rec behavior.Record, limit *footfallv1.FrequencyCap, at int64) bool {
 	late := c.assignedAt(rec) <= at-int64(limit.GetDays())*dayMillis
 	return !rec.Received(c.GetName()) && reachesCap(rec, limit, at, late)
@@ -131,8 +131,8 @@ func (c campaign) covers(t *footfallv1.Transition, until int64) bool {
 
 // withholds reports whether the campaign keeps an ordinary transition of its audience from its
 // destination, while the campaign runs or the customer's orders count. Neither group gets new
-// entries, so that the groups differ only by the campaign. Exits, merges and resynchronisations keep
-// a list right, and are withheld only for held-out entrants, who are in no list.
+// entries, so that the groups differ only by the campaign. Exits, merges and resynchronisations
+// keep a list right, and are withheld only for held-out entrants, who are in no list.
 func (c campaign) withholds(t *footfallv1.Transition, rec behavior.Record) bool {
 	group, assigned := rec.Group(c.GetName()), c.assignedAt(rec)
 	if !group.Final() || !c.covers(t, max(c.GetEnds().AsTime().UnixMilli(), c.windowEnd(assigned))) {

@@ -161,7 +161,7 @@ func TestLiftSaysWhatItCannotTell(t *testing.T) {
 	enter(0, 1)
 	check("Cannot tell yet", "each group needs at least 10")
 	enter(1, 200)
-	check("Cannot tell yet", "does not differ so far")
+	check("Cannot tell yet", "neither group has spent anything")
 	for i := range 200 {
 		buy(s, fmt.Sprint("c", i), 10, "tea", fmt.Sprint(50+i/2%20))
 	}

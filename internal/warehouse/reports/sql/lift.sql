@@ -193,6 +193,7 @@ SELECT unnest([
       || ', which is no coincidence. The groups may not be comparable, so no effect is shown. Look for many erased or merged customers.'
     WHEN assigned = 0 THEN 'nobody has been assigned to a group so far.'
     WHEN least(coalesce(n1, 0), coalesce(n0, 0)) < lift_min_group() THEN 'each group needs at least ' || lift_min_group() || ' customers.'
+    WHEN low IS NULL AND conclusion.treated = 0 THEN 'neither group has spent anything since the assignment.'
     WHEN low IS NULL THEN 'the customers'' spend does not differ so far.'
     ELSE 'a treated customer spent ' || money_text(abs(difference)) || CASE WHEN difference < 0 THEN ' less' ELSE ' more' END
       || ' than a held-out one' || CASE WHEN interim THEN ' so far' ELSE '' END || coalesce(' (' || change_text(lift) || ')', '')
