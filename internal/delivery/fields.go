@@ -70,7 +70,11 @@ func (d *destination) readFields(ctx context.Context, t *footfallv1.Transition) 
 	}
 	m.fields = map[string]any{}
 	if wantsAddress {
-		m.address = addressOf(c.GetAttributes()[emailField], append([]string{t.GetCustomerId(), c.GetCustomerId(), t.GetRecordId()}, c.GetAlsoKnownAs()...))
+		ids := append([]string{c.GetCustomerId(), t.GetCustomerId(), t.GetRecordId()}, c.GetAlsoKnownAs()...)
+		if !isEntry(t) { // the receiver has the ID of the entry
+			ids[0], ids[1] = ids[1], ids[0]
+		}
+		m.address = addressOf(c.GetAttributes()[emailField], ids)
 	}
 	for _, name := range d.Fields {
 		if name != emailField && !isEntry(t) {

@@ -133,3 +133,19 @@ func TestSettings(t *testing.T) {
 		require.NotContains(t, err.Error(), testKey)
 	}
 }
+
+// After a merge or a changed ID, the attribute may be the address that the customer has given up.
+func TestAddressOfCustomerWithSeveralIDs(t *testing.T) {
+	for _, c := range []struct {
+		want, attribute string
+		ids             []string
+	}{
+		{"new@a.example", "Old@a.example", []string{"new@a.example", "old@a.example"}},
+		{"other@a.example", "other@a.example", []string{"new@a.example", "old@a.example"}},
+		{"old@a.example", "old@a.example", []string{"17", "new@a.example", "old@a.example"}},
+		{"new@a.example", "", []string{"17", "new@a.example"}},
+		{"", "", []string{"17"}},
+	} {
+		require.Equal(t, c.want, addressOf(c.attribute, c.ids), c)
+	}
+}

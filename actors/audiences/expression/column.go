@@ -48,17 +48,17 @@ func emailOf(f *Facts) string {
 }
 
 // Email returns a customer's e-mail address: the attribute email, or else the first ID that is an
-// address. It returns "" if there is none.
+// address. It returns "" if there is none. ids begins with the current ID. If that is an address,
+// it replaces an attribute that is another ID, which the customer has given up.
 func Email(attribute string, ids []string) string {
-	if attribute != "" {
-		return attribute
+	first := slices.IndexFunc(ids, func(id string) bool {
+		return strings.Contains(id, "@") && !strings.HasPrefix(id, messages.GuestPrefix)
+	})
+	isAttribute := func(id string) bool { return strings.EqualFold(id, strings.TrimSpace(attribute)) }
+	if first >= 0 && attribute == "" || first == 0 && slices.IndexFunc(ids, isAttribute) > 0 {
+		return ids[first]
 	}
-	for _, id := range ids {
-		if strings.Contains(id, "@") && !strings.HasPrefix(id, messages.GuestPrefix) {
-			return id
-		}
-	}
-	return ""
+	return attribute
 }
 
 var (

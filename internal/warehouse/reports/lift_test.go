@@ -162,7 +162,13 @@ func TestLiftSaysWhatItCannotTell(t *testing.T) {
 	check("Cannot tell yet", "each group needs at least 10")
 	enter(1, 200)
 	check("Cannot tell yet", "neither group has spent anything")
-	for i := range 200 {
+	buy(s, "c1", 50, "tea", "7") // before the assignment, so that the groups are adjusted
+	buy(s, "c0", 50, "tea", "1")
+	buy(s, "c0", 10, "tea", "50")
+	early := check("Cannot tell yet", "more than a held-out one, which may be chance")
+	require.Equal(t, []any{nil, nil}, []any{early["spend per customer"]["lift"], early["buyers per 100"]["lift"]}, "the holdout has bought nothing")
+	buy(s, "c1", 50, "tea", "1") // a correction, which makes the groups equal
+	for i := 1; i < 200; i++ {
 		buy(s, fmt.Sprint("c", i), 10, "tea", fmt.Sprint(50+i/2%20))
 	}
 	check("Cannot tell yet", "which may be chance", "28 days are over", "The latest order is from 2025-12-22")
@@ -206,6 +212,9 @@ func TestReachWithoutHoldout(t *testing.T) {
 	for customer, kind := range map[string]string{"c9": "campaign_received", "c2": "coupon_redeemed"} {
 		publishAt(s, customer, "1", at, &footfallv1.Event{Kind: &footfallv1.Event_Void{Void: &footfallv1.Void{Kind: kind}}})
 	}
+	receive("gone", "1", "flyer")
+	redeem("gone", "1")
+	publishAt(s, "gone", "erase", at, &footfallv1.Event{Kind: &footfallv1.Event_Erase{Erase: &footfallv1.Erase{}}})
 	assign(s, "c0", at, false)
 	s.Flush()
 

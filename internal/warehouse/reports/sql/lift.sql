@@ -31,7 +31,7 @@ columns:
 {{- end}}
 */
 
--- The receipts and redemptions that no later correction or void has replaced.
+-- The receipts and redemptions that no later correction, void or erasure has replaced.
 CREATE VIEW campaign_events AS
 SELECT customer_id, campaign_id, kind, time FROM events e
 ANTI JOIN (
@@ -39,6 +39,8 @@ ANTI JOIN (
   WHERE kind IN ('campaign_received', 'coupon_redeemed', 'void') AND result = CASE kind WHEN 'void' THEN 'applied' ELSE 'corrected' END
 ) r ON r.customer_id = e.customer_id AND r.event_id = e.event_id AND r.kind = e.kind
   AND r.log_offset * 16777216 + r.log_index > e.log_offset * 16777216 + e.log_index
+ANTI JOIN (SELECT customer_id, log_offset, log_index FROM events WHERE kind = 'erase' AND result = 'applied') x
+  ON x.customer_id = e.customer_id AND x.log_offset * 16777216 + x.log_index > e.log_offset * 16777216 + e.log_index
 WHERE kind IN ('campaign_received', 'coupon_redeemed') AND result IN ('applied', 'corrected')
   AND {{if .campaign}}campaign_id = $campaign{{else}}campaign_id IS NOT NULL{{end}};
 

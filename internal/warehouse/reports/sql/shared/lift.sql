@@ -39,9 +39,9 @@ CREATE MACRO sequence_quantile(progress) AS
   sqrt(2 * (1 + 1 / sequence_mixture(progress)) * ln(sqrt(sequence_mixture(progress) + 1) / 0.05));
 
 -- A difference as a share of the mean that all customers would have had without the campaign.
--- NULL if that mean is not positive: the lift is then unbounded.
+-- NULL if that mean is not positive, apart from rounding errors: the lift is then unbounded.
 CREATE MACRO relative_lift(difference, mean, treated_share) AS
-  CASE WHEN mean > difference * treated_share THEN difference / (mean - difference * treated_share) END;
+  CASE WHEN mean - difference * treated_share > 1e-9 * mean THEN difference / (mean - difference * treated_share) END;
 
 -- The effect on each measure. The report defines lift_sums(measure, treated, planned, n, x, y, xx, xy, yy),
 -- with one row for each measure and group.
@@ -51,6 +51,7 @@ WITH slopes AS (
 ),
 compared AS (
   SELECT measure, planned, sum(n) FILTER (treated) AS n1, sum(n) FILTER (NOT treated) AS n0, sum(y) / sum(n) AS mean,
+    sum(y) FILTER (NOT treated) > 0 AS has_baseline,
     sum((y - slope * x) / n) FILTER (treated) - sum((y - slope * x) / n) FILTER (NOT treated) AS difference,
     -- A small holdout often lacks large spenders, so that its own variance is too low.
     sqrt(greatest(
@@ -65,8 +66,9 @@ bounded AS (
     difference - margin AS low, difference + margin AS high
   FROM compared WHERE n1 > 0 AND n0 > 0
 )
-SELECT measure, n1, n0, mean - difference * treated_share AS held_out, held_out + difference AS treated, difference, low, high,
-  relative_lift(difference, mean, treated_share) AS lift,
+SELECT measure, n1, n0, greatest(mean - difference * treated_share, 0) AS held_out, held_out + difference AS treated, difference, low, high,
+  -- If the holdout has bought nothing, the divisor is only the adjustment for x.
+  CASE WHEN has_baseline THEN relative_lift(difference, mean, treated_share) END AS lift,
   relative_lift(low, mean, treated_share) AS lift_low, relative_lift(high, mean, treated_share) AS lift_high,
   CASE WHEN low > 0 THEN 'It worked' WHEN high < 0 THEN 'It did harm' ELSE 'Cannot tell yet' END AS verdict
 FROM bounded;
