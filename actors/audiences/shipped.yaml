@@ -68,9 +68,9 @@ audiences:
     where: shopping_days == 1 && spend >= shop_order_value && since(purchase) >= days(cycle_days) && since(purchase) < days(3 * horizon_days)
 
   - name: two_orders_then_nothing
-    title: Two orders, then nothing
-    description: Customers who bought twice and have not come back for {{horizon}}. The third order makes a regular customer.
-    where: purchases == 2 && since(purchase) >= days(horizon_days) && since(purchase) < days(3 * horizon_days)
+    title: Two or three orders, then nothing
+    description: Customers who bought on two or three days and have not come back for {{horizon}}. They were close to becoming regular customers.
+    where: shopping_days >= 2 && shopping_days <= 3 && since(purchase) >= days(horizon_days) && since(purchase) < days(3 * horizon_days)
 
   - name: looking_again
     title: Looks around again

@@ -49,7 +49,7 @@ func TestShipped(t *testing.T) {
 		"new_department":          {[]step{purchase(0, 20, 1), purchase(5, 20, 1, 2), purchase(6, 20, 1)}, "+01-06 12:00, -01-07 12:00"},
 		"likely_to_buy":           {every(2, 30, 20), "+02-02 12:00, -03-09 00:00"},
 		"cart_abandoned":          {[]step{{day: 1, kind: behavior.CartAdd}, {day: 5, kind: behavior.CartAdd}, purchase(6, 20)}, "+01-02 14:00, -01-05 12:00, +01-06 14:00, -01-07 12:00"},
-		"two_orders_then_nothing": {[]step{purchase(0, 20), purchase(10, 20), purchase(50, 20)}, "+02-08 12:00, -02-20 12:00"},
+		"two_orders_then_nothing": {[]step{purchase(0, 20), purchase(10, 20), purchase(50, 20), purchase(80, 20)}, "+02-08 12:00, -02-20 12:00, +03-20 12:00, -03-22 12:00"},
 		"one_time_buyer":          {[]step{purchase(0, 20)}, "+01-08 12:00, -03-26 12:00"},
 		"looking_again":           {[]step{purchase(0, 20), {day: 27, kind: behavior.PageView}, {day: 90, kind: behavior.PageView}}, "+04-01 12:00, -04-02 12:00"},
 		"discount_hunter": {[]step{

@@ -82,14 +82,23 @@ func (i *Import) Ready() error {
 	return fmt.Errorf("the files contain no %s that can be imported%s", p.Kind, whySkipped(p))
 }
 
+// GuestRemedy says how to import the orders that are skipped for lack of a customer, without a
+// final full stop. It returns "" if there are none.
+func (p *Preview) GuestRemedy() string {
+	if !slices.ContainsFunc(p.Skipped, func(s orders.Skip) bool { return s.Reason == orders.NoCustomerReason }) {
+		return ""
+	}
+	return "To count orders without a customer, write guests: true into the mapping: --save FILE writes it, and --map FILE uses it"
+}
+
 // whySkipped ends a sentence about files without sales: with the main reason, and its remedy.
 func whySkipped(p *Preview) string {
 	if len(p.Skipped) == 0 {
 		return ""
 	}
 	why := ": " + p.Skipped[0].Reason + " (" + plural(p.Skipped[0].Rows, "row") + ")"
-	if slices.ContainsFunc(p.Skipped, func(s orders.Skip) bool { return s.Reason == orders.NoCustomerReason }) {
-		why += ". To count orders without a customer, write guests: true into the mapping: --save FILE writes it, and --map FILE uses it"
+	if remedy := p.GuestRemedy(); remedy != "" {
+		why += ". " + remedy
 	}
 	return why
 }

@@ -17,7 +17,8 @@ import (
 // scores, all nodes have the same horizons, and audiences have followed them.
 func TestHorizonsOfCluster(t *testing.T) {
 	local.SkipUnlessHeavy(t)
-	_, nodes, balanced := threeNodes(t)
+	c, nodes, balanced := threeNodes(t)
+	c.scorer(t, "scorer", modelDir(t), ".25", nodes[0]).start(t) // without one, a wait for scores never ends
 	awaitBalance(t, nodes...)
 	const buyers = 300
 	var events []*footfallv1.Event

@@ -55,6 +55,11 @@ def test_ids_stay_text_and_money_exact(shop: footfall.Client) -> None:
     assert shop.customer("007", at=date(2026, 3, 2))["lifetime"]["spend"] == Decimal("0.1")
 
 
+def test_profiles_have_the_true_time_away(shop: footfall.Client) -> None:
+    assert shop.customer("007")["features"]["recency_days"] == 84
+    assert shop.profiles(["007"])["recency_days"][0] > 84
+
+
 def test_rejected_events_raise_after_all_others_are_published(
     shop: footfall.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -94,6 +94,7 @@ def of_profiles(profiles: Sequence[JSON]) -> pd.DataFrame:
     for p in profiles:
         numbers = {"return_probability": p.get("return_forecast", {}).get("return_probability")}
         numbers |= {s["model"]: s["value"] for s in p["scores"] if s.get("kind") != "segment"} | p["features"]
+        numbers |= p.get("rhythm") or {}  # the features of the same names are capped for the models
         columns |= {name: "number" for name in numbers if name not in columns}
         rows.append(numbers | p["lifetime"] | {"customer_id": p["customer_id"], "segment": p["segment"]})
     return of_rows(rows, columns)

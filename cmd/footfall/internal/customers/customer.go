@@ -300,8 +300,7 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 	printReturn(app, c.GetReturnForecast(), currency)
 	printLifetime(app, c.GetLifetime(), currency)
 	if f := c.GetNextYear(); f != nil {
-		fmt.Fprintf(app.Out, "%s %.1f shopping days (%d to %d), %s %s (%s to %s) are to be expected in the next 365 days\n", bold("Forecast"),
-			f.GetOrders(), f.GetOrdersLow(), f.GetOrdersHigh(), f.GetRevenue(), currency, f.GetRevenueLow(), f.GetRevenueHigh())
+		fmt.Fprintf(app.Out, "%s %s\n", bold("Forecast"), formatNextYear(f, currency))
 	}
 	if n := len(c.GetAttributes()); n > 0 {
 		parts := make([]string, 0, n)
@@ -334,6 +333,16 @@ func printCustomer(app *cli.App, c *footfallv1.Customer, loc *time.Location, cur
 	return printBusyDays(app, c, currency)
 }
 
+// formatNextYear words a forecast. The likely range comes first, since the mean of a customer who
+// will hardly come back lies outside it.
+func formatNextYear(f *footfallv1.Forecast, currency string) string {
+	likely := "no order"
+	if f.GetOrdersHigh() > 0 {
+		likely = fmt.Sprintf("%d to %d shopping days and %s to %s %s", f.GetOrdersLow(), f.GetOrdersHigh(), f.GetRevenueLow(), f.GetRevenueHigh(), currency)
+	}
+	return fmt.Sprintf("probably %s in the next 365 days; on average %.1f shopping days and %s %s", likely, f.GetOrders(), f.GetRevenue(), currency)
+}
+
 // formatPeriod names the days that a forecast covers; "" for none.
 func formatPeriod(days uint32) string {
 	if days == 0 {
@@ -364,13 +373,17 @@ const segmentationModel = "customer_segmentation"
 // amountKind is the kind of the scores that are amounts of money.
 const amountKind = string(inference.Amount)
 
-// printSequence prints the last shopping days, newest last. It skips the padding rows of customers
-// with fewer shopping days than the sequence is long.
+// sequenceDays is the cap of the ages and gaps in a customer's sequence.
+const sequenceDays = 84
+
+// printSequence prints the last shopping days, newest last. The sequence has no true age for older
+// days, so they are left to --orders.
 func printSequence(app *cli.App, c *footfallv1.Customer, currency string) error {
-	days := slices.DeleteFunc(slices.Clone(c.GetSequence()), func(d *footfallv1.ShoppingDay) bool {
-		return d.GetAgeDays() >= 84 && d.GetGapDays() >= 84 && d.GetLogSpend() == 0 && d.GetDepartments() == 0 && d.GetDiscountShare() == 0
-	})
+	days := slices.DeleteFunc(slices.Clone(c.GetSequence()), func(d *footfallv1.ShoppingDay) bool { return d.GetAgeDays() >= sequenceDays })
 	if len(days) == 0 {
+		if c.GetLifetime().GetPurchases() > 0 {
+			fmt.Fprintf(app.Out, "\nNo shopping day in the last %d days; --orders lists all orders.\n", sequenceDays)
+		}
 		return nil
 	}
 	spend := make([]float64, len(days))
@@ -388,10 +401,10 @@ func printSequence(app *cli.App, c *footfallv1.Customer, currency string) error 
 	return app.PrintTable(t)
 }
 
-// formatDays formats an age or gap in the sequence, where 84 stands for any longer time.
+// formatDays formats an age or gap in the sequence, whose cap stands for any longer time.
 func formatDays(days float64) string {
-	if days >= 84 {
-		return "84+"
+	if days >= sequenceDays {
+		return fmt.Sprint(sequenceDays, "+")
 	}
 	return fmt.Sprintf("%.0f", days)
 }

@@ -204,7 +204,11 @@ func printSkipped(app *cli.App, p *imports.Preview) error {
 		}
 		t.AppendRow(table.Row{format.Count(s.Rows), reason, fmt.Sprintf("%s:%d", s.File, s.Line)})
 	}
-	return app.PrintTable(t)
+	err := app.PrintTable(t)
+	if remedy := p.GuestRemedy(); remedy != "" {
+		fmt.Fprintln(app.Out, remedy+".")
+	}
+	return err
 }
 
 // printComparison prints what the import would change, unless all orders are new.
