@@ -44,10 +44,10 @@ func TestPartsThatFailFromTheStart(t *testing.T) {
 
 	c.AudiencesFile = filepath.Join(t.TempDir(), "audiences.yaml")
 	n = startNode(t, c)
-	n.awaitFailing(t, health.Audiences, health.Forecasts, health.Retraining)
+	n.awaitFailing(t, health.Audiences, health.Retraining) // damaged forecasts are fitted again
 	ready := n.Ready()
 	require.True(t, ready.Ready)
-	for _, cause := range []string{"audiences.file", "document forecasts", "document trainings"} {
+	for _, cause := range []string{"audiences.file", "document trainings"} {
 		require.Contains(t, strings.Join(ready.Notes, "\n"), cause)
 	}
 
