@@ -18,8 +18,8 @@ import (
 func TestHorizonsOfCluster(t *testing.T) {
 	local.SkipUnlessHeavy(t)
 	c, nodes, balanced := threeNodes(t)
-	c.scorer(t, "scorer", modelDir(t), ".25", nodes[0]).start(t) // without one, a wait for scores never ends
 	awaitBalance(t, nodes...)
+	c.scorer(t, "scorer", modelDir(t), ".25", nodes[0]).start(t) // without one, a wait for scores never ends
 	const buyers = 300
 	var events []*footfallv1.Event
 	for i := range buyers {
