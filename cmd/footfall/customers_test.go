@@ -62,7 +62,7 @@ c2499     2026-03-02          1    2499.00     2499.00           first_order
 	}
 	list := lines("all.csv", "--order", "last_basket asc")
 	require.Len(t, list, 1+all)
-	require.Equal(t, "customer_id,last_purchase,purchases,spend,spend_84,segment,audiences,last_basket", list[0])
+	require.Equal(t, "customer_id,last_purchase,purchases,spend,spend_84,segment,audiences,email,last_basket", list[0])
 	for i, line := range list[1:] {
 		require.True(t, strings.HasPrefix(line, fmt.Sprintf("c%04d,2026-03-02T12:00:00Z,1,%d.00,%d.00,,", i+1, i+1, i+1)), line)
 	}
@@ -88,7 +88,7 @@ func checkColumns(t *testing.T, addr string, run func(...string) result) {
 		{"007", `"profile":{"attributes":{"email":"j@shop.example","city":"Zürich","note":"=1+1"}}`},
 		{"007", `"consent":{"purpose":"email","granted":true}`},
 		{"007", `"purchase":{"store_id":"a,b","lines":[{"amount":"12.5"}]}`},
-		{"12345678901234567890", `"profile":{"attributes":{"email":"k@shop.example","city":"aachen"}}`},
+		{"12345678901234567890", `"profile":{"attributes":{"email":"k@shop.example","city":"aachen","first_name":"Kim","last_name":"Berg"}}`},
 		{"12345678901234567890", `"consent":{"purpose":"email","granted":false}`},
 		{"ann@shop.example", `"consent":{"purpose":"email","granted":true}`},
 		{"guest:tablet", `"identify":{"known_as":"ann@shop.example"}`},
@@ -124,6 +124,7 @@ ann@shop.example,ann@shop.example,,,0.00
 
 	require.Regexp(t, `^email +spend\n─+\nj@shop.example +12.50\n1 customer\n$`, run("--search", "zürich", "--columns", "email,spend").out)
 	require.Contains(t, run("--columns", "email,spent").err, "columns[1]: line 1, column 1: there is no spent; did you mean spend?")
+	require.Contains(t, run("--search", "aachen", "--columns", "name").out, "\nKim Berg")
 	path := filepath.Join(t.TempDir(), "none.csv")
 	require.Contains(t, run("--audience", "nobody", "--out", path).err, `there is no audience "nobody"`)
 	require.NoFileExists(t, path)

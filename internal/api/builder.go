@@ -2,8 +2,7 @@ package api
 
 import (
 	"context"
-
-	"google.golang.org/grpc"
+	"sync"
 
 	"footfall/actors/audiences/expression"
 	"footfall/internal/api/lists"
@@ -33,32 +32,44 @@ func (s *Audiences) ConvertRule(_ context.Context, r *footfallv1.ConvertRuleRequ
 
 // ListNames implements the gRPC service.
 func (s *Audiences) ListNames(ctx context.Context, r *footfallv1.ListNamesRequest) (*footfallv1.ListNamesResponse, error) {
-	peers := make(chan map[string]*footfallv1.ListNamesResponse, 1)
-	go func() {
-		peers <- routing.CallPeers(ctx, s.router, func(ctx context.Context, conn grpc.ClientConnInterface) (*footfallv1.ListNamesResponse, error) {
-			return footfallv1.NewAudienceServiceClient(conn).ListNames(ctx, r)
-		})
-	}()
-	var local []int
-	owners := map[routing.Target]bool{} // of the other shards
+	shards := map[routing.Target][]int{}
 	for shard := range s.id.Shards {
-		if owner := s.router.Owner(shard); owner.Local {
-			local = append(local, shard)
-		} else {
-			owners[owner] = true
+		owner := s.router.Owner(shard)
+		shards[owner] = append(shards[owner], shard)
+	}
+	var (
+		sample lists.NameSample
+		wg     sync.WaitGroup
+	)
+	if !routing.IsForwarded(ctx) {
+		for owner := range shards {
+			if !owner.Local {
+				wg.Go(func() { sample.Merge(s.peerNames(ctx, owner.Address, r)) })
+			}
 		}
+		sample.ReadCatalogue(s.customers.host.Catalogue())
 	}
-	var sample lists.NameSample
-	sample.ReadShards(ctx, local, s.customers.host.Select)
-	if routing.IsForwarded(ctx) {
-		return sample.Response(), nil
+	sample.ReadShards(ctx, shards[routing.Target{Local: true}], s.customers.host.Select)
+	wg.Wait()
+	return sample.Response(), nil
+}
+
+// peerNames returns the names of another node's shards. The response is partial if the node does
+// not answer, or if address is empty because the shards have no owner.
+func (s *Audiences) peerNames(ctx context.Context, address string, r *footfallv1.ListNamesRequest) *footfallv1.ListNamesResponse {
+	missing := &footfallv1.ListNamesResponse{Partial: true}
+	if address == "" {
+		return missing
 	}
-	sample.ReadCatalogue(s.customers.host.Catalogue())
-	responses := <-peers
-	for _, response := range responses {
-		sample.Merge(response)
+	ctx, cancel := routing.WithShardTimeout(ctx)
+	defer cancel()
+	ctx, conn, err := s.router.Connect(ctx, address)
+	if err != nil {
+		return missing
 	}
-	out := sample.Response()
-	out.Partial = out.GetPartial() || len(responses) < len(owners)
-	return out, nil
+	names, err := footfallv1.NewAudienceServiceClient(conn).ListNames(ctx, r)
+	if err != nil {
+		return missing
+	}
+	return names
 }

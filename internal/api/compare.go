@@ -14,8 +14,6 @@ import (
 
 // CompareAudience implements the gRPC service.
 func (s *Audiences) CompareAudience(ctx context.Context, r *footfallv1.CompareAudienceRequest) (*footfallv1.AudienceComparison, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.customers.scanTimeout)
-	defer cancel()
 	a, err := s.GetAudience(ctx, &footfallv1.GetAudienceRequest{Name: r.GetName()})
 	if err != nil {
 		return nil, err

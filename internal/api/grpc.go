@@ -67,7 +67,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 // customers get more time.
 func (i *interceptor) timeout(method string) time.Duration {
 	switch method {
-	case "GetHistory", "ListOrders", "GetFavourites", "EraseCustomer", "ListCustomers", "GetSales", "TestAudience", "ListAudienceCustomers":
+	case "GetHistory", "ListOrders", "GetFavourites", "EraseCustomer", "ListCustomers", "GetSales", "TestAudience", "ListAudienceCustomers", "CompareAudience":
 		return 6 * i.queryTimeout
 	case "GetReport": // it may wait for the warehouse, and for other reports
 		return 30 * i.queryTimeout

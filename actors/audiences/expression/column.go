@@ -1,6 +1,7 @@
 package expression
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"regexp"
@@ -30,6 +31,10 @@ const (
 // listTexts are the texts that only lists have. "" is a missing value.
 var listTexts = map[string]func(*Facts) string{
 	"email": emailOf,
+	"name": func(f *Facts) string {
+		rec := f.source.Record
+		return cmp.Or(rec.Attribute("name"), strings.TrimSpace(rec.Attribute("first_name")+" "+rec.Attribute("last_name")))
+	},
 	"audiences": func(f *Facts) string {
 		return strings.Join(slices.Sorted(slices.Values(f.audiences)), " ")
 	},
@@ -67,7 +72,7 @@ var (
 	plainAttribute = regexp.MustCompile(`^attributes\.([\pL\pN_-]+(?: [\pL\pN_-]+)*)$`)
 )
 
-// Column compiles a column of a list: an expression of any type, or one of the names email,
+// Column compiles a column of a list: an expression of any type, or one of the names email, name,
 // last_purchase, audiences and also_known_as. models and errors are as for [Condition].
 func Column(source string, models []string) (*Expression, error) {
 	if get := listTexts[source]; get != nil {

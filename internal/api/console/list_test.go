@@ -69,7 +69,7 @@ func TestList(t *testing.T) {
 	eval[bool](t, b, `(menu => (menu.value = 'email', menu.dispatchEvent(new Event('change'))))(document.querySelector('select[name=consent]'))`)
 	b.becomes(t, heading, "5 customers")
 	b.click(t, `//summary[.="Columns"]`)
-	for _, column := range []string{"City", "Last order", "Orders", "Lifetime spend"} {
+	for _, column := range []string{"City", "Name", "Last order", "Orders", "Lifetime spend", "Segment"} {
 		b.click(t, fmt.Sprintf(`//details[@class="choose"]//label[.=%q]`, column))
 	}
 	b.becomes(t, `document.querySelector('.customers[aria-busy=false] thead')?.textContent`, "CustomerE-mailCitySpend, 12 weeks")

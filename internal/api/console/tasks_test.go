@@ -279,6 +279,9 @@ func (s *taskShop) didCampaignWork(t *testing.T, u *user) {
 		u.tap(s.campaign)
 		require.Contains(t, u.reads("h2.verdict", "."), "It worked")
 		u.reads("main", "[Ss]imulated")
+		if strings.HasSuffix(t.Name(), "desktop") {
+			u.screenshot(t, "campaign")
+		}
 		return
 	}
 	u.tap("New campaign")

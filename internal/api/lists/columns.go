@@ -38,9 +38,9 @@ func SplitColumns(items []string) (columns []string) {
 }
 
 // DefaultColumns returns the headings and the expressions of a file without chosen columns: a
-// summary, and the variables of the request.
+// summary, the e-mail address, and the variables of the request.
 func DefaultColumns(r *listing.Request) (names, expressions []string) {
-	names = []string{"customer_id", "last_purchase", "purchases", "spend", "spend_84", "segment", "audiences"}
+	names = []string{"customer_id", "last_purchase", "purchases", "spend", "spend_84", "segment", "audiences", "email"}
 	for _, e := range []*expression.Expression{r.Where, r.Order} {
 		if e == nil {
 			continue

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// sampleTimeout bounds the reading of a node's customers. It is below the timeout of peers.
-	sampleTimeout = 500 * time.Millisecond
+	// passTimeout bounds each pass over a node's customers.
+	passTimeout = 500 * time.Millisecond
 
 	maxSampledNames = 5000
 	// maxAttributeValues bounds the values of one attribute. An attribute with more, such as an
@@ -73,22 +73,28 @@ func (s *NameSample) add(kind, name string) {
 }
 
 // ReadShards adds the names of the customers of this node's shards, until its time is up. Shards
-// are random samples of the customers, so only rare names are missed.
+// are random samples of the customers, so only rare names are missed. Profiles, orders and line
+// items each have their own pass, so that long order histories do not hide a rare attribute.
 func (s *NameSample) ReadShards(ctx context.Context, shards []int, read func(context.Context, int, *listing.Request) (*listing.Page, error)) {
-	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
-	defer cancel()
-	for _, shard := range shards {
-		err := ctx.Err()
-		if err == nil {
-			_, err = read(ctx, shard, &listing.Request{Guests: true, Limit: 1, Each: s.addCustomer})
+	for _, add := range []func(*expression.Source){s.addProfile, s.addOrders, s.addLines} {
+		request := &listing.Request{Guests: true, Limit: 1, Each: func(c *expression.Source) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			add(c)
+		}}
+		pass, cancel := context.WithTimeout(ctx, passTimeout)
+		for _, shard := range shards {
+			err := pass.Err()
+			if err == nil {
+				_, err = read(pass, shard, request)
+			}
+			s.Merge(&footfallv1.ListNamesResponse{Partial: err != nil})
 		}
-		s.Merge(&footfallv1.ListNamesResponse{Partial: err != nil})
+		cancel()
 	}
 }
 
-func (s *NameSample) addCustomer(c *expression.Source) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (s *NameSample) addProfile(c *expression.Source) {
 	s.add("segment", c.Segment)
 	for _, a := range c.Record.Attributes() {
 		if a.Value != "" {
@@ -105,15 +111,29 @@ func (s *NameSample) addCustomer(c *expression.Source) {
 	for name := range c.Record.CustomNames {
 		s.add("custom", name)
 	}
+}
+
+// readOrders returns a customer's orders, which are valid until the next call.
+func (s *NameSample) readOrders(c *expression.Source) []behavior.Order {
 	if c.Record.Shared() { // it may have a million orders, and rules do not read them
-		return
+		return nil
 	}
 	s.orders = c.Orders(s.orders[:0])
-	for i := range s.orders {
-		o := &s.orders[i]
-		s.add("store", o.Store)
-		s.add("channel", o.Channel)
-		s.lines = o.Lines(s.lines)
+	return s.orders
+}
+
+func (s *NameSample) addOrders(c *expression.Source) {
+	orders := s.readOrders(c)
+	for i := range orders {
+		s.add("store", orders[i].Store)
+		s.add("channel", orders[i].Channel)
+	}
+}
+
+func (s *NameSample) addLines(c *expression.Source) {
+	orders := s.readOrders(c)
+	for i := range orders {
+		s.lines = orders[i].Lines(s.lines)
 		for j := range s.lines {
 			line := &s.lines[j]
 			s.add("department", line.Department)

@@ -46,7 +46,7 @@ func NewListCommand(app *cli.App) *cobra.Command {
 totals, attributes, scores, the segment and audiences; see docs/reference/expressions.md for all
 names.
 
-A column is an expression, the name of an attribute, email, last_purchase, audiences or
+A column is an expression, the name of an attribute, email, name, last_purchase, audiences or
 also_known_as. With --out the file has all customers, or the command fails and writes none.
 
 With --likely-to-buy, list the customers who are most likely to buy a product or from a category,

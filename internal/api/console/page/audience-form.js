@@ -1,6 +1,6 @@
 // The form that creates, changes and deletes an audience.
 import {ruleBuilder} from './builder.js';
-import {call, el, freeName, path, plural, share} from './common.js';
+import {call, confirmed, el, freeName, path, plural, share} from './common.js';
 
 // audienceForm returns a form for the audience saved, which has no name if it is new.
 //   element        the form
@@ -57,7 +57,7 @@ export function audienceForm({saved, query, signal, onchange, onsave}) {
     } finally { save.disabled = false }
   }
   async function drop() {
-    if (!confirm(`Delete “${saved.title || saved.name}”? Its customers leave it, unless a built-in audience has the same name.`)) return;
+    if (!await confirmed(`Delete “${saved.title || saved.name}”?`, 'Its customers leave it, unless a built-in audience has the same name.', 'Delete it')) return;
     try {
       await call(`v1/${path('audiences', saved.name)}`, {method: 'DELETE', signal});
       location.hash = '#/audiences';

@@ -6,8 +6,9 @@ import {gaps} from './results.js';
 const periods = [7, 14, 28, 56, 91, 182, 364].map(days => [String(days), period(days)]);
 
 export async function newCampaign(query, signal) {
-  const [{audiences}, {destinations}, {kinds}, {campaigns, frequency_cap: cap}] = await Promise.all(['audiences', 'destinations', 'names', 'campaigns'].map(name => call(`v1/${name}`, {signal})));
-  const purposes = [...new Set([...kinds.consent?.names ?? [], ...destinations.map(d => d.purpose).filter(Boolean)])];
+  const [{audiences}, {destinations}, {kinds, partial}, {campaigns, frequency_cap: cap}] = await Promise.all(['audiences', 'destinations', 'names', 'campaigns'].map(name => call(`v1/${name}`, {signal})));
+  // A sample of the customers may have missed the consents. That must not turn the check off.
+  const purposes = [...new Set([...kinds.consent?.names ?? (partial ? ['email'] : []), ...destinations.map(d => d.purpose).filter(Boolean)])];
   const taken = [...campaigns.map(c => c.name), ...kinds.received?.names ?? []];
 
   // field returns a control with its label, a hint, and a place for its error.

@@ -1,18 +1,21 @@
 // The list of customers that all pages share: its count, search, consent, columns, sorting, pages and download.
-import {ago, call, chance, day, el, missing, money, number, plural, problem, request, saveFile, share, sleep, table, title, today, update, warnings} from './common.js';
+import {ago, call, chance, day, el, missing, money, number, plural, problem, request, saveFile, share, table, title, today, update, warnings} from './common.js';
 import {reasons} from './rule.js';
 
 const pageSize = 50;
 
 // titles has the columns that every shop has. The API computes them: most are expressions.
 const titles = {
-  customer_id: 'Customer', email: 'E-mail', also_known_as: 'Other IDs', last_purchase: 'Last order', first_shopping_day: 'First order', purchases: 'Orders',
+  customer_id: 'Customer', email: 'E-mail', name: 'Name', also_known_as: 'Other IDs', last_purchase: 'Last order', first_shopping_day: 'First order', purchases: 'Orders',
   spend_84: 'Spend, 12 weeks', 'orders.within(days(365)).spend()': 'Spend, 12 months', spend: 'Lifetime spend', last_basket: 'Last order value', discount: 'Discount received',
   refunds: 'Refunds', usual_gap: 'Usual time between orders', overdue: 'Overdue, in usual gaps', return_probability: 'Chance to come back', money_at_stake: 'Money at stake',
   expected_spend: 'Expected spend, 12 months', cart_items: 'Products in the cart', coupons_redeemed: 'Coupons redeemed', segment: 'Segment', audiences: 'Audiences',
 };
 const attributeColumn = name => /^[\p{L}\p{N}_-]+( [\p{L}\p{N}_-]+)*$/u.test(name) ? `attributes.${name}` : `attributes[${JSON.stringify(name)}]`;
 const summary = ['last_purchase', 'purchases', 'spend_84', 'spend'];
+// defaultColumns are the same in every shop, so that a file does not depend on what the page has loaded. The page leaves out the
+// optional ones if none of its customers has a value.
+const defaultColumns = ['email', 'name', ...summary, 'segment'], optional = ['email', 'name', 'segment'];
 
 // formats write a cell by the type of its column.
 const formats = {
@@ -26,15 +29,15 @@ const given = parameters => new URLSearchParams(Object.entries(parameters).filte
 export const listAddress = parameters => `#/customers?${given(parameters)}`;
 
 // customerTable writes an answer of the API that has the column customer_id. heading returns the heading of a column, and isMain whether
-// a phone shows it.
-function customerTable({customers, columns}, heading, isMain) {
+// a phone shows it. The columns in hideEmpty are left out if they have no value.
+function customerTable({customers, columns}, heading, isMain, hideEmpty = []) {
   const shown = [...columns.map(c => c.name), 'since(purchase)', 'recency_days', 'shopping_days'];
   const why = c => c.reason ?? reasons(c, ...shown);
   const customer = c => [el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('span', {className: 'why narrow'}, why(c))];
   return table('Customers', [
     ...columns.map(({name, type}, i) => [
       heading(name, type), name === 'customer_id' ? customer : c => c.cells[i] ? (name === 'return_probability' ? chance : formats[type])(c.cells[i]) : '–', `${type === 'text' ? 'text' : 'n'}${isMain(name) ? '' : ' wide'}`,
-    ]),
+    ]).filter((_, i) => !hideEmpty.includes(columns[i].name) || customers.some(c => c.cells[i])),
     ...customers.some(why) ? [['Why', why, 'why']] : [],
   ], customers);
 }
@@ -81,7 +84,7 @@ export function downloadButton(label, parameters, name) {
 export function customerList({signal, name = 'customers', note = () => '', actions = () => []}) {
   const address = () => new URLSearchParams(location.hash.split(/\?(.*)/s)[1]);
   const view = Object.fromEntries(['search', 'consent', 'guests', 'order'].map(key => [key, address().get(key) ?? '']));
-  let source, offered = titles, defaults = summary, chosen = JSON.parse(localStorage.getItem('columns'));
+  let source, offered, chosen = JSON.parse(localStorage.getItem('columns')); // chosen has the title of each ticked column
   // pages are the tokens of the pages up to the current one, for the list that is named listed. They survive the back button.
   let {pages = [''], listed} = history.state ?? {}, nextPage = '', running = new AbortController();
 
@@ -89,7 +92,7 @@ export function customerList({signal, name = 'customers', note = () => '', actio
     ...source, search: view.search, consent: source.consent || view.consent, guests: source.guests || view.guests, order: source.likely_to_buy ? '' : view.order || source.order || 'spend_84',
   });
   const sortColumn = () => selection().order.replace(/ asc$/, '');
-  const ticked = () => Object.keys(offered).filter(column => (chosen ?? defaults).includes(column));
+  const ticked = () => chosen ? Object.keys(chosen) : defaultColumns;
   const columns = () => [...new Set(['customer_id', ...ticked(), sortColumn()])].filter(Boolean);
   const change = changes => { Object.assign(view, changes); return refresh() };
 
@@ -101,9 +104,9 @@ export function customerList({signal, name = 'customers', note = () => '', actio
   const consent = el('select', {name: 'consent', ariaLabel: 'Consent', onchange: () => change({consent: consent.value})}), consentField = el('label', {}, 'Consent', consent);
   const guests = el('label', {className: 'tick'}, el('input', {type: 'checkbox', checked: view.guests === 'true', onchange: ({target}) => change({guests: target.checked ? 'true' : ''})}), 'Include guests');
   const menu = el('div', {onchange() {
-    chosen = [...menu.querySelectorAll(':checked')].map(box => box.value);
+    chosen = Object.fromEntries([...menu.querySelectorAll(':checked')].map(({value}) => [value, offered[value]]));
     localStorage.setItem('columns', JSON.stringify(chosen));
-    change({order: ['customer_id', ...chosen].includes(sortColumn()) ? view.order : ''});
+    change({order: ['customer_id', ...ticked()].includes(sortColumn()) ? view.order : ''});
   }});
   const first = el('select', {ariaLabel: 'How many to download'}, el('option', {value: ''}, 'All of them'), [100, 500, 1000, 5000, 10000].map(n => el('option', {value: n}, `The first ${number(n)}`)));
   const download = el('div', {className: 'buttons'}, first, downloadButton('Download as CSV', () => ({
@@ -122,23 +125,18 @@ export function customerList({signal, name = 'customers', note = () => '', actio
     el('details', {className: 'choose'}, el('summary', {}, 'Columns'), menu), rows, pager);
 
   // offer fills the menus with the attributes and purposes of this shop.
-  function offer({attribute, consent: purposes, segment} = {}) {
-    const attributes = attribute?.names ?? [], known = [...new Set([...purposes?.names ?? [], 'email', view.consent])].filter(Boolean);
-    const {customer_id, email, ...others} = titles;
+  function offer({attribute, consent: purposes} = {}) {
+    const attributes = attribute?.names ?? [], known = [...new Set(['email', view.consent, ...purposes?.names ?? []])].filter(Boolean);
+    const {customer_id, email, name, ...others} = titles;
     offered = {
-      email, ...Object.fromEntries(attributes.filter(name => name !== 'email').map(name => [attributeColumn(name), title(name)])), ...others,
-      ...Object.fromEntries(known.map(purpose => [`consent(${JSON.stringify(purpose)})`, `Consent to ${purpose}`])),
+      email, name, ...Object.fromEntries(attributes.filter(key => !['email', 'name'].includes(key)).map(key => [attributeColumn(key), title(key)])), ...others,
+      ...Object.fromEntries(known.map(purpose => [`consent(${JSON.stringify(purpose)})`, `Consent to ${purpose}`])), ...chosen,
     };
-    defaults = [...attributes.includes('email') ? ['email'] : [], ...['name', 'first_name', 'last_name'].map(attributeColumn), ...summary, ...segment?.names.length ? ['segment'] : []];
     menu.replaceChildren(...Object.entries(offered).map(([value, text]) => el('label', {className: 'tick'}, el('input', {type: 'checkbox', value, checked: ticked().includes(value)}), text)));
-    consent.replaceChildren(el('option', {value: ''}, 'Not required'), ...known.map(value => el('option', {value, selected: value === view.consent}, `Only with consent to ${value}`)));
+    update(consent, el('option', {value: ''}, 'Not required'), ...known.map(value => el('option', {value, selected: value === view.consent}, `Only with consent to ${value}`)));
   }
   offer();
-  let loadedColumns;
-  const ready = Promise.race([sleep(1, signal), call('v1/names', {signal}).then(({kinds}) => {
-    offer(kinds);
-    if (loadedColumns && loadedColumns !== columns().join()) refresh();
-  }, () => { /* the list works without the shop's own names */ })]);
+  let shopNames; // loaded after the first page, which they would delay
 
   const sortButton = (column, type) => el('button', {type: 'button', className: 'sort', value: column, async onclick() {
     const ascending = sortColumn() === column ? selection().order === column : type === 'text';
@@ -151,7 +149,8 @@ export function customerList({signal, name = 'customers', note = () => '', actio
     const {total, customers} = answer, {search, consent, where, audience, order} = selection(), before = (pages.length - 1) * pageSize;
     update(heading, `${answer.missing.length ? 'At least ' : ''}${plural(total, 'customer')}`, el('small', {}, search || view.consent ? '' : note(answer)));
     const content = customers.length
-      ? customerTable(answer, order ? sortButton : titleOf, column => chosen || ['customer_id', 'last_purchase', sortColumn() || 'spend_84'].includes(column))
+      ? customerTable(answer, order ? sortButton : titleOf, column => chosen || ['customer_id', 'last_purchase', sortColumn() || 'spend_84'].includes(column),
+        chosen ? [] : optional.filter(column => column !== sortColumn()))
       : el('p', {className: 'empty'}, search ? 'Nobody in this list has these words in an ID or attribute.' : consent || audience ? 'Nobody at the moment.'
         : where ? 'No customer matches this rule. Try a lower threshold.' : 'No customers yet. They appear with their first event.');
     for (const button of content.querySelectorAll('.sort')) {
@@ -167,15 +166,14 @@ export function customerList({signal, name = 'customers', note = () => '', actio
     running.abort();
     const current = AbortSignal.any([signal, (running = new AbortController()).signal]);
     element.ariaBusy = 'true';
-    await ready;
-    if (current.aborted) return;
     const list = String(given(selection()));
     if (list !== listed) [listed, pages] = [list, ['']];
     history.replaceState({listed, pages}, '', `${location.hash.split('?')[0]}?${given({...Object.fromEntries(address()), ...view})}`.replace(/\?$/, ''));
     [consentField.hidden, guests.hidden] = [Boolean(source.consent), Boolean(source.guests || source.audience)];
     update(links, actions(selection()));
     try {
-      const answer = await call(`v1/customers?${list}&${given({columns: loadedColumns = columns().join(), limit: pageSize, count: true, page: pages.at(-1)})}`, {signal: current});
+      const answer = await call(`v1/customers?${list}&${given({columns: columns().join(), limit: pageSize, count: true, page: pages.at(-1)})}`, {signal: current});
+      shopNames ??= call('v1/names', {signal}).then(({kinds}) => offer(kinds), () => { /* the list works without them */ });
       if (answer.customers.length || pages.length === 1) draw(answer);
       else { pages = ['']; return await load() } // the list has shrunk
       return answer;
