@@ -33,11 +33,16 @@ const Days = 84
 
 const (
 	// RefreshInterval is the minimum time between two refreshes of today's orders.
-	RefreshInterval = time.Second
-	// rescanInterval is the time between two scans of all customers. In a large shard it grows
-	// to rescanFactor times the duration of a scan.
-	rescanInterval, rescanFactor = 5 * time.Minute, 20
+	RefreshInterval                        = time.Second
+	minRescanInterval, usualRescanInterval = 5 * time.Second, 5 * time.Minute
 )
+
+// rescanInterval returns the time between two scans of all customers. Scans take 1% of the time, so
+// that a small shop sees an import at once. They take up to 5% if the interval would otherwise
+// exceed usualRescanInterval.
+func rescanInterval(scanTime time.Duration) time.Duration {
+	return max(minRescanInterval, min(100*scanTime, usualRescanInterval), 20*scanTime)
+}
 
 // Cache caches the orders of a shard by day. It scans all customers once per
 // rescanInterval. In between it refreshes only today's orders. Their customers have been
@@ -144,7 +149,7 @@ func (s *Cache) Get(ctx context.Context, current func() (Shard, error)) (days []
 func (s *Cache) prepare(t any, today int32, now time.Time) (rescan bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if t != s.term || today < s.today || now.Sub(s.scannedAt) > max(rescanInterval, rescanFactor*s.scanTime) {
+	if t != s.term || today < s.today || now.Sub(s.scannedAt) > rescanInterval(s.scanTime) {
 		s.term, s.today, s.scannedAt = t, today, now
 		s.customers, s.days = map[uint64]Day{}, map[int32]Day{}
 		return true

@@ -341,6 +341,9 @@ func (s *taskShop) honourPrivacy(t *testing.T, u *user) {
 	id := fmt.Sprint("private-", time.Now().Unix())
 	publish(t, s.url, []event{purchase(id, id, time.Now().Add(-time.Hour)), {
 		"event_id": id + "-consent", "customer_id": id, "time": time.Now(), "consent": event{"purpose": "sms", "granted": true},
+	}, {
+		"event_id": id + "-profile", "customer_id": id, "time": time.Now(),
+		"profile": event{"attributes": event{"email": "maximilian.schwarzenberger@mail.example"}}, // wider than a phone
 	}})
 	openCustomer(u, id)
 	u.tap("Withdraw consent to sms")

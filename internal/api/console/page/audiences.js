@@ -29,11 +29,14 @@ async function all(signal) {
 async function one(name, query, signal) {
   const isNew = name === 'new-audience'; // no audience can have this name
   let saved = isNew ? {name: '', title: query.get('title') ?? '', description: '', where: '', stay: '', reentry: ''} : await call(`v1/${path('audiences', name)}`, {signal});
-  const about = el('p', {className: 'soft'}), fault = el('div'), insights = el('div');
+  const about = el('p', {className: 'soft'}), fault = el('div'), insights = el('div', {className: 'insights', tabIndex: -1});
   const members = customerList({
     signal, name: isNew ? 'customers' : name,
     note: ({total, population}) => form.isSaved() ? ' now' : ` would be in, ${share(population ? total / population : 0)} of all`,
-    actions: () => form.isSaved() ? el('a', {href: `#/campaigns/new-campaign?${new URLSearchParams({audience: name})}`}, 'Start a campaign') : '',
+    actions: () => form.isSaved() ? [
+      el('button', {type: 'button', className: 'quiet', onclick() { insights.focus({preventScroll: true}); insights.scrollIntoView() }}, 'History and differences'),
+      el('a', {className: 'button quiet', href: `#/campaigns/new-campaign?${new URLSearchParams({audience: name})}`}, 'Start a campaign'),
+    ] : '',
   });
   const form = audienceForm({saved, query, signal, onchange: show, onsave(audience) { saved = audience; described = false; show() }});
 
@@ -68,6 +71,8 @@ async function one(name, query, signal) {
   });
   return [
     el('div', {className: 'title'}, el('h1', {}, isNew ? 'New audience' : saved.title || name), saved.description && el('p', {className: 'soft'}, saved.description)),
-    form.element, el('div', {className: 'lead'}, about, fault), members.element, insights, name === 'about_to_leave' && pastFlags(signal),
+    // A description says what the rule means, so the members come first.
+    saved.description ? el('details', {className: 'edit', open: query.has('where')}, el('summary', {}, 'Show or edit the rule'), form.element) : form.element,
+    el('div', {className: 'lead'}, about, fault), members.element, insights, name === 'about_to_leave' && pastFlags(signal),
   ].filter(Boolean);
 }

@@ -174,7 +174,8 @@ const causes = {
 };
 
 function memberships(c, titles) {
-  const next = c.next_evaluation && el('p', {className: 'soft'}, `If nothing happens, this can change on ${day(c.next_evaluation, {day: 'numeric', month: 'long', hour: '2-digit', minute: '2-digit'})}.`);
+  // The end of a day may change the audiences too, so a later moment says nothing.
+  const next = Date.parse(c.next_evaluation) - Date.now() < 86400e3 && el('p', {className: 'soft'}, `If nothing happens, this can change on ${day(c.next_evaluation, {day: 'numeric', month: 'long', hour: '2-digit', minute: '2-digit'})}.`);
   if (!c.audiences.length) return el('div', {}, el('p', {className: 'empty'}, 'In no audience at the moment.'), next);
   return el('div', {}, el('ul', {className: 'people'}, c.audiences.map(m => el('li', {},
     el('a', {href: `#/audiences/${m.audience}`}, titles[m.audience] ?? m.audience), el('span', {className: 'soft'}, `since ${day(m.since)}, ${causes[m.cause] ?? m.cause}`),
@@ -190,7 +191,8 @@ function forecast({model, value, version, kind, horizon_days: days}, explanation
 
 // explained shows the summary of an explanation and its three main reasons.
 function explained(explanation) {
-  return explanation && [el('p', {className: 'soft'}, explanation.summary), el('ul', {}, explanation.reasons.slice(0, 3).map(({sentence}) => el('li', {}, sentence)))];
+  return explanation && [el('p', {className: 'soft'}, explanation.summary),
+    el('details', {}, el('summary', {}, 'Why'), el('ul', {}, explanation.reasons.slice(0, 3).map(({sentence}) => el('li', {}, sentence))))];
 }
 
 const kinds = {

@@ -13,9 +13,9 @@ const titles = {
 };
 const attributeColumn = name => /^[\p{L}\p{N}_-]+( [\p{L}\p{N}_-]+)*$/u.test(name) ? `attributes.${name}` : `attributes[${JSON.stringify(name)}]`;
 const summary = ['last_purchase', 'purchases', 'spend_84', 'spend'];
-// defaultColumns are the same in every shop, so that a file does not depend on what the page has loaded. The page leaves out the
-// optional ones if none of its customers has a value.
-const defaultColumns = ['email', 'name', ...summary, 'segment'], optional = ['email', 'name', 'segment'];
+// defaultColumns are the same in every shop, so that a file does not depend on what the page has loaded. The page writes the ones
+// in details below the customer's ID, which leaves room for the numbers.
+const defaultColumns = ['email', 'name', ...summary, 'segment'], details = ['name', 'email', 'segment'];
 
 // formats write a cell by the type of its column.
 const formats = {
@@ -29,15 +29,18 @@ const given = parameters => new URLSearchParams(Object.entries(parameters).filte
 export const listAddress = parameters => `#/customers?${given(parameters)}`;
 
 // customerTable writes an answer of the API that has the column customer_id. heading returns the heading of a column, and isMain whether
-// a phone shows it. The columns in hideEmpty are left out if they have no value.
-function customerTable({customers, columns}, heading, isMain, hideEmpty = []) {
+// a phone shows it. The columns in below are written below the ID.
+function customerTable({customers, columns}, heading, isMain, below = []) {
   const shown = [...columns.map(c => c.name), 'since(purchase)', 'recency_days', 'shopping_days'];
   const why = c => c.reason ?? reasons(c, ...shown);
-  const customer = c => [el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('span', {className: 'why narrow'}, why(c))];
+  const about = c => below.map(name => c.cells[columns.findIndex(column => column.name === name)]).filter(text => text && text !== c.customer_id).join(' · ');
+  const customer = c => [
+    el('a', {href: `#/customers/${encodeURIComponent(c.customer_id)}`}, c.customer_id), el('span', {className: 'why'}, about(c)), el('span', {className: 'why narrow'}, why(c)),
+  ];
   return table('Customers', [
     ...columns.map(({name, type}, i) => [
       heading(name, type), name === 'customer_id' ? customer : c => c.cells[i] ? (name === 'return_probability' ? chance : formats[type])(c.cells[i]) : '–', `${type === 'text' ? 'text' : 'n'}${isMain(name) ? '' : ' wide'}`,
-    ]).filter((_, i) => !hideEmpty.includes(columns[i].name) || customers.some(c => c.cells[i])),
+    ]).filter((_, i) => !below.includes(columns[i].name)),
     ...customers.some(why) ? [['Why', why, 'why']] : [],
   ], customers);
 }
@@ -150,7 +153,7 @@ export function customerList({signal, name = 'customers', note = () => '', actio
     update(heading, `${answer.missing.length ? 'At least ' : ''}${plural(total, 'customer')}`, el('small', {}, search || view.consent ? '' : note(answer)));
     const content = customers.length
       ? customerTable(answer, order ? sortButton : titleOf, column => chosen || ['customer_id', 'last_purchase', sortColumn() || 'spend_84'].includes(column),
-        chosen ? [] : optional.filter(column => column !== sortColumn()))
+        chosen ? [] : details.filter(column => column !== sortColumn()))
       : el('p', {className: 'empty'}, search ? 'Nobody in this list has these words in an ID or attribute.' : consent || audience ? 'Nobody at the moment.'
         : where ? 'No customer matches this rule. Try a lower threshold.' : 'No customers yet. They appear with their first event.');
     for (const button of content.querySelectorAll('.sort')) {

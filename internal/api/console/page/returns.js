@@ -21,10 +21,10 @@ export function returnChance({return_forecast: f}, explanation) {
 
 // pastFlags returns an element that fills itself with the report leaving, so that its page need not wait.
 export function pastFlags(signal) {
-  const element = el('section', {}, el('h2', {}, 'Did last period’s flagged customers leave?'));
-  call('v1/reports/leaving', {signal}).then(({rows, notes, missing = []}) => element.append(
+  const waiting = el('div', {className: 'empty'}, 'Waiting…'), element = el('section', {}, el('h2', {}, 'Did last period’s flagged customers leave?'), waiting);
+  call('v1/reports/leaving', {signal}).then(({rows, notes, missing = []}) => waiting.replaceWith(
     rows.length ? table('Last period’s flags', [['Chosen', r => r.chosen], ['Customers', r => number(r.customers), 'n'], ['Left', r => share(r.share), 'n']], rows) : '',
     el('p', {className: 'soft'}, notes.join(' '), missing.length > 0 && ' Some shards did not answer.'),
-  ), err => signal.aborted || element.append(problem(err)));
+  ), err => signal.aborted || waiting.replaceWith(problem(err)));
   return element;
 }

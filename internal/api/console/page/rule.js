@@ -24,7 +24,7 @@ const phrases = {
   spend: v => `${money(v)} lifetime spend`,
   discount: v => `${money(v)} saved`,
   spend_trend: v => `spends ${share(v)} of the usual amount`,
-  usual_gap: v => `usually buys every ${plural(Math.max(1, Math.round(v)), 'day')}`,
+  usual_gap: v => `usually buys every ${v < 1.5 ? 'day' : plural(Math.round(v), 'day')}`,
   gap_ewma: v => `${plural(Math.round(v), 'day')} between orders on average`,
   overdue: v => v >= 1 ? `${number(v)} times the usual gap since the last order` : '',
   departments_28: v => `${plural(v, 'department')} in 4 weeks`,

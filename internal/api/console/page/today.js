@@ -26,13 +26,15 @@ export async function showToday({signal}) {
   const titles = {};
   const quiet = el('p', {className: 'empty'}, 'Waiting for the next customer who enters or leaves an audience.');
 
+  let hasBuyers = false;
   async function refresh() {
     const [audiences, days, members] = await Promise.allSettled([
       call('v1/audiences', {signal}), call('v1/sales', {signal}), call(`v1/audiences/${leaving}/customers?limit=5&order=money_at_stake`, {signal}), loadHorizon(signal),
     ]);
     const list = audiences.value?.audiences ?? [];
     update(figures, headline(days.value, list.find(({name}) => name === leaving)));
-    update(sales, ...days.value ? revenue(days.value) : [el('h2', {}, 'Revenue'), problem(days.reason)]);
+    hasBuyers ||= days.value?.days.some(d => d.orders) || await call('v1/customers?where=purchases>0&limit=1', {signal}).then(({customers}) => customers.length > 0, () => false);
+    update(sales, ...days.value ? revenue(days.value, hasBuyers) : [el('h2', {}, 'Revenue'), problem(days.reason)]);
     update(leavers, ...members.value ? whoLeaves(members.value.customers, list.find(({name}) => name === leaving)) : [el('h2', {}, 'About to leave'), problem(members.reason)]);
     update(sizes, el('h2', {}, 'Audiences'), audiences.value ? audienceSizes(list) : problem(audiences.reason));
     for (const {name, title} of list) titles[name] = title || name;
@@ -75,10 +77,12 @@ function headline(sales, leavers) {
     leavers && figure('About to leave', number(leavers.customers), 'See who, and why', `#/audiences/${leaving}`));
 }
 
-function revenue({days, missing: shards}) {
+function revenue({days, missing: shards}, hasBuyers) {
   const sum = days.reduce((total, d) => total + Number(d.revenue), 0), orders = days.reduce((total, d) => total + d.orders, 0);
   if (!orders) {
-    return [el('h2', {}, 'Revenue'), missing(shards), el('p', {className: 'empty'}, 'No orders yet. Begin with an export of your shop, or with its live events.'),
+    return [el('h2', {}, 'Revenue'), missing(shards), el('p', {className: 'empty'}, hasBuyers
+      ? [`No orders in the last ${plural(days.length, 'day')}. Add newer ones, or `, el('a', {href: '#/reports/sales?by=month&period=12-months'}, 'see earlier sales'), '.']
+      : 'No orders yet. Begin with an export of your shop, or with its live events.'),
       el('p', {className: 'buttons'}, el('a', {href: '#/imports', className: 'button'}, 'Import your orders'), el('a', {href: '#/connect', className: 'button quiet'}, 'Connect your shop'))];
   }
   const best = days.reduce((a, b) => Number(b.revenue) > Number(a.revenue) ? b : a);
