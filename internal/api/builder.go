@@ -49,7 +49,9 @@ func (s *Audiences) ListNames(ctx context.Context, r *footfallv1.ListNamesReques
 		}
 		sample.ReadCatalogue(s.customers.host.Catalogue())
 	}
-	sample.ReadShards(ctx, shards[routing.Target{Local: true}], s.customers.host.Select)
+	local, cancel := routing.WithShardTimeout(ctx)
+	defer cancel()
+	sample.ReadShards(local, shards[routing.Target{Local: true}], s.customers.host.Select)
 	wg.Wait()
 	return sample.Response(), nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// passTimeout bounds each pass over a node's customers.
+	// passTimeout ends each pass over a node's customers, once it has read its minimum.
 	passTimeout = 500 * time.Millisecond
 
 	maxSampledNames = 5000
@@ -72,25 +72,40 @@ func (s *NameSample) add(kind, name string) {
 	}
 }
 
+// ReadShardFunc passes the customers of a shard of this node to a request.
+type ReadShardFunc func(ctx context.Context, shard int, r *listing.Request) (*listing.Page, error)
+
 // ReadShards adds the names of the customers of this node's shards, until its time is up. Shards
 // are random samples of the customers, so only rare names are missed. Profiles, orders and line
 // items each have their own pass, so that long order histories do not hide a rare attribute.
-func (s *NameSample) ReadShards(ctx context.Context, shards []int, read func(context.Context, int, *listing.Request) (*listing.Page, error)) {
-	for _, add := range []func(*expression.Source){s.addProfile, s.addOrders, s.addLines} {
-		request := &listing.Request{Guests: true, Limit: 1, Each: func(c *expression.Source) {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			add(c)
-		}}
-		pass, cancel := context.WithTimeout(ctx, passTimeout)
-		for _, shard := range shards {
-			err := pass.Err()
-			if err == nil {
-				_, err = read(pass, shard, request)
-			}
-			s.Merge(&footfallv1.ListNamesResponse{Partial: err != nil})
+func (s *NameSample) ReadShards(ctx context.Context, shards []int, read ReadShardFunc) {
+	s.readPass(ctx, shards, read, s.addProfile, 10_000)
+	s.readPass(ctx, shards, read, s.addOrders, 1000)
+	s.readPass(ctx, shards, read, s.addLines, 100)
+}
+
+// readPass calls add with customers for passTimeout, but with at least minCustomers, so that a busy
+// node does not leave the menus empty.
+func (s *NameSample) readPass(ctx context.Context, shards []int, read ReadShardFunc, add func(*expression.Source), minCustomers int) {
+	timeout, stop := context.WithTimeout(ctx, passTimeout)
+	defer stop()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	seen := 0
+	request := &listing.Request{Guests: true, Limit: 1, Each: func(c *expression.Source) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		add(c)
+		if seen++; seen >= minCustomers && timeout.Err() != nil {
+			cancel()
 		}
-		cancel()
+	}}
+	for _, shard := range shards {
+		err := ctx.Err()
+		if err == nil {
+			_, err = read(ctx, shard, request)
+		}
+		s.Merge(&footfallv1.ListNamesResponse{Partial: err != nil})
 	}
 }
 

@@ -218,7 +218,7 @@ function departments(lines) {
 }
 
 // notes explain the outcomes whose names are not self-explanatory.
-const notes = {applied: '', held: 'reported before its order'};
+const notes = {applied: '', held: 'no matching order was known when it arrived'};
 
 // timeline lists events and entries into audiences, the newest first.
 function timeline(c, entries, titles) {

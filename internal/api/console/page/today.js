@@ -2,22 +2,22 @@
 import {columns} from './charts.js';
 import {call, clock, day, el, follow, missing, money, number, plural, problem, repeat, shop, update} from './common.js';
 import {pastFlags} from './returns.js';
-import {loadHorizon, reasons, reasonsThen} from './rule.js';
+import {horizon, loadHorizon, reasons, reasonsThen} from './rule.js';
 
 const leaving = 'about_to_leave';
 const shownTransitions = 40;
 
 // questions lead to the pages that answer them.
-const questions = {
+const questions = () => ({
   'Who are my best customers?': 'customers?order=spend',
   'Do new customers come back?': 'reports/cohorts',
   'How is this month against last year?': 'reports/sales?by=day&period=this-month&compare=year',
   'What sells best, and who buys it?': 'products',
   'Which department falls?': 'reports/trends',
   'Which store loses customers?': 'reports/buyers?by=store',
-  'What is bought together?': 'reports/together',
+  'What is bought together?': `reports/together?weeks=${Math.min(52, Math.max(4, Math.round(horizon / 7)))}`,
   'Did my campaign work?': 'campaigns',
-};
+});
 
 export async function showToday({signal}) {
   const {shards} = await shop();
@@ -60,7 +60,7 @@ export async function showToday({signal}) {
   return [
     el('div', {className: 'title'}, el('h1', {}, 'Today'), el('p', {className: 'soft'}, day(new Date(), {weekday: 'long', day: 'numeric', month: 'long'}))),
     figures, sales,
-    el('section', {}, el('h2', {}, 'Common questions'), el('ul', {className: 'sizes'}, Object.entries(questions).map(([text, page]) => el('li', {}, el('a', {href: `#/${page}`}, text))))),
+    el('section', {}, el('h2', {}, 'Common questions'), el('ul', {className: 'sizes'}, Object.entries(questions()).map(([text, page]) => el('li', {}, el('a', {href: `#/${page}`}, text))))),
     el('div', {className: 'columns'}, el('div', {}, leavers, pastFlags(signal)), el('section', {}, el('h2', {}, 'Live'), quiet, el('div', {role: 'log'}, feed))),
     sizes,
   ];
