@@ -143,6 +143,7 @@ func TestBuilder(t *testing.T) {
 		b.pickName(t, "em", "email")
 		const rule = `orders.product("t1").within(days(60)).count() > 0 && (orders.spend() >= 100 || consent("email"))`
 		shows(t, rule, two)
+		eval[bool](t, b, `(scrollTo(0, 0), true)`)
 		b.screenshot(t, "builder")
 		b.do(t, chromedp.EmulateViewport(360, 740, chromedp.EmulateMobile))
 		b.checkPhone(t)

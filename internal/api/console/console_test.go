@@ -202,6 +202,8 @@ func TestPhrases(t *testing.T) {
 		{`orders.since_first()`, `900`, "first order 900 days ago"},
 		{`custom("Email Opened").within(hours(12)).count()`, `0`, "0 × “Email Opened” in the last 12 hours"},
 		{`custom("Points").within(days(30)).sum()`, `25`, "25 in total for “Points” in the last 30 days"},
+		{`orders.product(["a", "b", "c", "d"]).count()`, `2`, "2 orders with a or 3 others"},
+		{`consent("email")`, `"false"`, "has not consented to email"},
 		{`received("spring")`, `"false"`, "did not receive the campaign spring"},
 	} {
 		call := fmt.Sprintf(`import('./console/rule.js').then(({phrase}) => phrase(%q, %s))`, tt.name, tt.value)

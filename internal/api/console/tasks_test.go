@@ -48,6 +48,7 @@ func TestWeeklyTasks(t *testing.T) {
 			} {
 				for screen, b := range screens {
 					t.Run(task.name+"/"+screen, func(t *testing.T) {
+						s.awaitWholeDay(t)
 						u := newUser(t, b, s.url)
 						defer b.do(t, chromedp.Navigate("about:blank")) // an open page keeps the node busy
 						task.do(t, u)
@@ -59,6 +60,14 @@ func TestWeeklyTasks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// awaitWholeDay waits if the shop's day is about to end, since that changes the answers.
+func (s *taskShop) awaitWholeDay(t *testing.T) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		return s.calendar.DayOf(time.Now().Add(2*pageTimeout)) == s.calendar.DayOf(time.Now())
+	}, 3*pageTimeout, 100*time.Millisecond)
 }
 
 // members returns the IDs of an audience's customers.

@@ -61,11 +61,13 @@ const events = {
 // quoted returns the texts in quotes.
 const quoted = source => [...source.matchAll(/"((?:[^"\\]|\\.)*)"/g)].map(([, text]) => text.replace(/\\(["\\])/g, '$1'));
 
+const alternatives = names => names.length > 3 ? `${names[0]} or ${names.length - 1} others` : names.join(' or ');
+
 // chainPhrase describes an aggregate such as orders.product("tea").within(days(30)).count().
 function chainPhrase(name, value) {
   const calls = [...name.matchAll(/(\w+)\(((?:"(?:[^"\\]|\\.)*"|[^()"]|\([^()]*\))*)\)/g)];
   const args = Object.fromEntries(calls.map(([, method, text]) => [method, text])), aggregate = calls.at(-1)[1];
-  const any = (word, method) => method in args && (args[method] === '""' ? `without a ${method}` : `${word} ${quoted(args[method]).map(text => text || 'none').join(' or ')}`);
+  const any = (word, method) => method in args && (args[method] === '""' ? `without a ${method}` : `${word} ${alternatives(quoted(args[method]).map(text => text || 'none'))}`);
   const filters = [
     any({quantity: 'of', spend: 'on'}[aggregate] ?? 'with', 'product'), any('in', 'department'), any('in', 'category'), any('from', 'brand'),
     any('in store', 'store'), any('via', 'channel'),
@@ -87,6 +89,7 @@ export function phrase(name, value) {
   const event = events[name.match(/^since\((\w+)\)$/)?.[1]];
   if (event) return last(event, value);
   if (/^(orders\.|custom\()/.test(name)) return chainPhrase(name, value);
+  if (name.startsWith('consent(')) return `${value === 'true' ? 'has' : 'has not'} consented to ${quoted(name)[0]}`;
   if (name.startsWith('treated(')) return `${value === 'true' ? 'was' : 'was not'} chosen for the campaign ${quoted(name)[0]}`;
   if (name.startsWith('held_out(')) return `${value === 'true' ? 'was' : 'was not'} held out of the campaign ${quoted(name)[0]}`;
   if (name.startsWith('received(')) return `${value === 'true' ? 'received' : 'did not receive'} the campaign ${quoted(name)[0]}`;
