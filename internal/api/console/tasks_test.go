@@ -332,7 +332,8 @@ func (s *taskShop) uploadFiles(t *testing.T, u *user) {
 	u.goTo("Imports")
 	u.chooseFile("orders.csv", fmt.Sprintf("Order,Customer,Date,SKU,Quantity,Unit price\n%[1]s,%[1]s,%s,gift,2,12.50\n", id, time.Now().Add(-time.Hour).Format(time.RFC3339)))
 	u.tap("Import 1 order")
-	u.reads(".works", "^Imported")
+	// The sums differ if the shop has other orders on that day.
+	u.reads(".outcome", "^Imported(. All money|, but Footfall’s sums differ)")
 	u.tap("All imports")
 	u.chooseFile("customers.csv", fmt.Sprintf("Customer ID,Email,City\n%[1]s,%[1]s@mail.example,Bergen\n", id))
 	u.tap("Import 1 customer")
