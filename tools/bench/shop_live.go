@@ -136,7 +136,7 @@ func (r *shopRun) whileSending(ctx context.Context, l liveLoad, do func(context.
 func measureQuarterResident(ctx context.Context, r *shopRun) error {
 	// A shard evicts customers before its memory is full, and the ones that stay are larger than the
 	// average. The row "resident customers" shows the result.
-	const headroom = 1.7
+	const headroom = 1.53
 	key, size := "debug.customer_memory", headroom*r.residentBytes*float64(r.customers)/4/float64(len(r.nodes))
 	if r.legacy {
 		key = "memory.budget"
