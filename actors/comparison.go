@@ -73,7 +73,7 @@ func (d *decisions) startComparison(cause audiences.Cause) {
 
 // startComparisonIfNeeded starts a comparison if one was requested and none is running.
 func (d *decisions) startComparisonIfNeeded() {
-	afterImport := d.imports.Advance(d.now, !d.comparison.running, d.shard.isAwaited())
+	afterImport := d.imports.Advance(d.now, !d.comparison.running && d.shard.host.fits.Load() == 0, d.shard.isAwaited())
 	if d.comparison.running {
 		return
 	}
@@ -105,7 +105,8 @@ func (d *decisions) continueComparison(began time.Time) (finished bool) {
 		d.compare(p.next)
 		p.next++
 	}
-	if s.residents.Complete || p.scanned {
+	// The comparison after a large import scans the store anyway.
+	if s.residents.Complete || p.scanned || d.imports.Large && !s.loader.scanning {
 		d.finishComparison()
 	}
 	return true
@@ -144,7 +145,7 @@ func (d *decisions) compare(slot uint32) {
 func (d *decisions) needsScan() bool {
 	s, p := d.shard, &d.comparison
 	return p.running && s.state == messages.ShardActive && !s.residents.Complete && !p.scanned && p.next >= s.residents.Slots() &&
-		!d.full() && !s.loader.overBudget()
+		!d.imports.Large && !d.full() && !s.loader.overBudget()
 }
 
 // compareStored compares a customer from the scan of the store. It reports false if the shard has

@@ -72,6 +72,8 @@ type Host struct {
 	overload pacer.Overload
 	// scoredAt is when a shard last received scores, in Unix milliseconds.
 	scoredAt atomic.Int64
+	// fits counts the calls of BeginFit that have not ended.
+	fits atomic.Int32
 	// serving has the model versions that serve; nil until the scorer has reported them.
 	serving atomic.Pointer[fold.ServingVersions]
 

@@ -14,6 +14,13 @@ import (
 // the first SetAudiences: see [audiences.Set.WithShop].
 func (h *Host) SetShop(s *value.Shop) { h.audiences.SetShop(s) }
 
+// BeginFit announces a call of SetShop. Until end is called, the evaluation of audiences after a
+// large import waits: new horizons would have all customers evaluated and written again.
+func (h *Host) BeginFit() (end func()) {
+	h.fits.Add(1)
+	return func() { h.fits.Add(-1) }
+}
+
 // Shop returns the value of SetShop, or the defaults before its first call.
 func (h *Host) Shop() *value.Shop { return h.audiences.Shop() }
 

@@ -50,6 +50,24 @@ func TestFitBeforeScoresOfImport(t *testing.T) {
 	})
 }
 
+// A slow fit delays the evaluation after a large import, which would otherwise happen twice.
+func TestImportWaitsForFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, scorer, churn := newChurnNode(t)
+		scorer.load(0, churn)
+		n.start()
+		defer n.closeStore()
+		end := n.host.BeginFit()
+		n.importCustomers(20, func() {})
+		<-time.After(time.Minute)
+		require.Empty(t, n.storedTransitions())
+		n.host.SetShop(typicalShop(2))
+		end()
+		_, all := n.acting()
+		require.Equal(t, 20, all)
+	})
+}
+
 // requireResyncKeepsMember restarts a node with a resynchronisation, and calls late a while after.
 // The only customer must not leave meanwhile.
 func (n *testNode) requireResyncKeepsMember(late func()) {

@@ -100,7 +100,7 @@ func (i *Imports) Add(id string, t Trigger, now uint32, total uint64) {
 }
 
 // Advance notes whether the import is complete, and reports whether its comparison begins now.
-// idle means that no comparison is running, awaited that a caller waits for decisions.
+// idle means that no comparison or fit is running, awaited that a caller waits for decisions.
 func (i *Imports) Advance(now uint32, idle, awaited bool) (compare bool) {
 	since := func(t uint32) time.Duration { return time.Duration(now-t) * time.Millisecond }
 	paused := since(i.last) >= awaitedQuietPeriod

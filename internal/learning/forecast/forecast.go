@@ -31,6 +31,7 @@ import (
 type Host interface {
 	Status() []actors.Status
 	Buyers(ctx context.Context, shard int, visit func(v *behavior.View, hash uint64, today int32)) error
+	BeginFit() (end func())
 	SetShop(s *value.Shop)
 }
 
@@ -77,7 +78,7 @@ const (
 
 // New returns a service, and gives the host the defaults.
 func New(c Config) *Service {
-	// After two quiet polls, the fit is usually done before the shards evaluate imported customers.
+	// After two quiet polls, the fit begins before the shards evaluate imported customers.
 	schedule := refit.Schedule{Policy: refit.Policy{QuietPolls: 2, LargeChange: largeChange}, Now: c.Now}
 	s := &Service{Config: c, busy: semaphore.NewWeighted(1), current: value.NewShop(c.Settings), schedule: schedule}
 	c.Host.SetShop(s.current)
@@ -172,6 +173,7 @@ func (s *Service) read(ctx context.Context) error {
 
 // fit fits the shop to the customers of some shards, and stores it.
 func (s *Service) fit(ctx context.Context, own []actors.Status, now refit.Fit) error {
+	defer s.Host.BeginFit()()
 	previous, then := s.current, s.schedule.Last.Progress
 	customers, err := readSample(ctx, s.Host, own)
 	if err != nil {
