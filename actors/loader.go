@@ -312,7 +312,8 @@ func (l *loader) evict() {
 	if l.coldDue {
 		l.coldDue, l.coldFull = false, l.clock.EvictCold(r, l.evictCustomer) > budget/8
 	}
-	if (s.checkpoints.inProgress || l.needsCheckpoint()) && !l.overBudget() {
+	scoringSweep := s.pipeline.sweep.running && s.pipeline.bulk.Len()+s.pipeline.bulk.jobs > 0
+	if (scoringSweep || s.checkpoints.inProgress || l.needsCheckpoint()) && !l.overBudget() {
 		return // afterwards there are more customers to choose from
 	}
 	if l.clock.Evict(r, budget, l.evictCustomer) && !l.resuming {

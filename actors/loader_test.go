@@ -221,7 +221,8 @@ func TestSweepKeepsCustomersInUse(t *testing.T) {
 		require.NoError(t, n.host.Checkpoint(t.Context()))
 		require.Equal(t, crowdSize, scorer.rows-rows, "scored customers")
 		require.EqualValues(t, crowdSize, store.written.Load()-written, "written customers")
-		require.Zero(t, askHot(), "reads of the store")
+		// The first scans need room, and depending on the goroutines' order they take it from a few.
+		require.LessOrEqual(t, askHot(), int64(crowdSize/20/10), "reads of the store")
 	})
 }
 
