@@ -171,7 +171,7 @@ test: test-prerequisites ## run the quick tests and all checks, as CI does (LINT
 # Runs beside test-go, and prints its output in one piece at the end.
 .PHONY: test-checks
 test-checks:
-	@out=$$($(MAKE) --keep-going PARALLEL= --assume-old build test-python test-race test-deploy generate-check tidy-check \
+	@out=$$($(MAKE) --keep-going PARALLEL= --assume-old build test-python test-deploy generate-check tidy-check \
 		$(if $(filter 0,$(LINT)),,lint) 2>&1) || status=$$?; echo "$$out"; exit $${status:-0}
 
 .PHONY: test-all
@@ -190,14 +190,6 @@ test-go: test-prerequisites
 	@mkdir -p build
 	@$(GO_TEST) -p 4 $(LONG_PACKAGES) ./... 2>&1 | tee build/test-go.log || \
 		{ echo "footfall: the first failures (all are in build/test-go.log):"; grep -m 4 -A 12 -e '^ *--- FAIL' -e '^panic' build/test-go.log | cut -c -240; exit 1; }
-
-# The packages with the most concurrency, without their longest simulations, which take minutes under
-# the race detector. The suite "race" runs everything.
-LONG_SIMULATIONS = TestPeopleAgainstModel|TestErasedWhileJoining|TestOnePerson|TestFoldsOnceDespiteCrashes|TestReentryOutlastsOwners|TestMembershipIsTheFoldOfTransitions|TestNoMomentIsLost|WalkIn|TestRandomFaults|TestAutoscaling
-.PHONY: test-race
-test-race: setup rabbitmq-install postgres-install
-	@echo "footfall: Go tests of actors and cluster with the race detector" >&2
-	@$(GO_TEST) -race -skip '$(LONG_SIMULATIONS)' ./actors ./actors/limiter ./cluster
 
 .PHONY: test-python
 test-python: build

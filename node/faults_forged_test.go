@@ -20,6 +20,7 @@ import (
 // load. Their events count like any publisher's; forged control records and invalid messages become
 // dead letters.
 func testForgedMessages(t *testing.T, b *local.Broker, vhost string) {
+	local.SkipUnlessHeavy(t)
 	const times = 5
 	seed := rand.Uint64()
 	cfg := brokerConfig(t.TempDir(), b.URLIn(vhost, "node"))

@@ -43,6 +43,7 @@ func (f *flood) send(t *testing.T, n int) {
 // checkpointed. If it trims them all the same, the shard fails permanently with the reason, and the
 // others continue.
 func testLogTrimmed(t *testing.T, b *local.Broker, vhost string) {
+	local.SkipUnlessHeavy(t)
 	dir := t.TempDir()
 	cfg := brokerConfig(dir, b.URLIn(vhost, "node"))
 	cfg.LogSize = 512 << 10 // eight segments
@@ -68,10 +69,6 @@ func testLogTrimmed(t *testing.T, b *local.Broker, vhost string) {
 	require.Equal(t, messages.ShardActive, n.host.Status()[f.shard].State)
 	n.replayAll(t)
 	n.stop(t)
-
-	if !local.Heavy() { // package rabbitmq has a quick test of a gap
-		return
-	}
 
 	// The node is frozen while the broker trims the log.
 	p := testProcess(t, dir, map[string]string{

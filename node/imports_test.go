@@ -279,6 +279,7 @@ func TestMoveOrder(t *testing.T) {
 }
 
 func TestListImports(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c := testConfig(t.TempDir())
 	n := startNode(t, c)
 	put := func(info *footfallv1.ImportInfo) error {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"footfall/deploy/local"
 	"footfall/internal/warehouse/reports/reportstest"
 	"footfall/messages/footfallv1"
 	"footfall/node/config"
@@ -16,6 +17,7 @@ import (
 // TestSalesReportOfNode checks that the rows of the report sales lead to exactly their customers,
 // also by the live segments and attributes, and that it has the orders of GetSales.
 func TestSalesReportOfNode(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c := testConfig(t.TempDir())
 	c.Roles = config.Roles{config.RoleShards, config.RoleInference}
 	writeModel(t, c.ModelsDir, "customer_segmentation", "    kind: segment\nsegments:\n  - {id: 0, name: rare, description: x}\n  - {id: 1, name: loyal, description: x}")

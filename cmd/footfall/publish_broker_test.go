@@ -18,6 +18,7 @@ import (
 // TestPublishToBroker publishes without a node: to the streams of the shards, and to the queue for
 // unsharded events.
 func TestPublishToBroker(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	b := local.TestBroker(t, local.BrokerOptions{})
 	file := filepath.Join(t.TempDir(), "events.ndjson")
 	lines := `{"event_id":"1","customer_id":"900","time":"2026-03-01T10:00:00Z","page_view":{}}

@@ -21,6 +21,7 @@ import (
 
 	"footfall/actors/audiences/expression"
 	"footfall/behavior"
+	"footfall/deploy/local"
 	"footfall/messages"
 	"footfall/messages/footfallv1"
 )
@@ -37,7 +38,9 @@ func (d *demo) checkExpressions(t *testing.T, e *examples) {
 				return
 			}
 			require.NoError(t, err, text)
-			d.checkExpression(t, text)
+			if local.Heavy() { // each evaluates all events of the demo
+				d.checkExpression(t, text)
+			}
 		})
 	}
 }

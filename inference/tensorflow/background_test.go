@@ -9,12 +9,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"footfall/deploy/local"
 	"footfall/inference"
 )
 
 // A model that is loaded in the background gives the same scores and errors, before, while and
 // after it serves, and leaves no files.
 func TestLoadAside(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	files := func() int {
 		open, err := os.ReadDir("/proc/self/fd")
 		require.NoError(t, err)

@@ -265,6 +265,7 @@ func paid(t *testing.T, ev *pb.Event) (sum int64) {
 
 // Every label equals the result of scanning all events.
 func TestLabelsAgainstAllEvents(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	test := t // t is also a time below
 	d := datasetstest.Open(t, "completejourney")
 	l, err := datasets.NewLabels(t.Context(), d)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"footfall/behavior"
+	"footfall/deploy/local"
 	"footfall/internal/datasets"
 	"footfall/internal/datasets/datasetstest"
 	"footfall/messages"
@@ -15,6 +16,7 @@ import (
 // The endless shop has an order at least every quarter of an hour, over both changes of daylight
 // saving time and long after its data have ended. No order comes twice.
 func TestEndless(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	opt := datasetstest.Options(t)
 	opt.ShiftDays = 7 * 100
 	d, err := datasets.Open(t.Context(), "completejourney", opt)

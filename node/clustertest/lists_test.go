@@ -12,12 +12,14 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"footfall/deploy/local"
 	"footfall/messages/footfallv1"
 )
 
 // TestLists asks each of three nodes for the customers and the sales of the whole cluster, and
 // compares them with the answers for single customers.
 func TestLists(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	_, nodes, balanced := threeNodes(t)
 	awaitBalance(t, nodes...)
 	var events []*footfallv1.Event

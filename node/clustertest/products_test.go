@@ -17,6 +17,7 @@ import (
 // TestProducts changes the catalogue on two nodes at once. Both have all products, and the
 // warehouse has them in one file. One node answers for the products of all customers.
 func TestProducts(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c := newCluster(t)
 	settings := map[string]string{"warehouse.url": "file:" + t.TempDir(), "warehouse.interval": "200ms"}
 	first := c.memberWith(t, local.NodeOptions{Name: "n1", Settings: settings}).run(t)

@@ -216,6 +216,7 @@ func (c *secureCluster) awaitMetric(t *testing.T, want float64, name string, lab
 // TestSecureCluster runs three nodes that authenticate all callers. They refuse and count
 // intruders. Certificates, CA, tokens and gossip keys change under load, and no call fails.
 func TestSecureCluster(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	c := newSecureCluster(t)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	t.Run("intruders", c.refuseIntruders)

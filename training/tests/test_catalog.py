@@ -56,6 +56,7 @@ def test_a_probability_falls_with_the_time_away_for_years(wider: Table, tmp_path
     assert odds[0] / odds[2] == pytest.approx(3651 / 366, rel=0.01)
 
 
+@pytest.mark.skipif(os.environ.get("FOOTFALL_HEAVY") != "1", reason="it trains: make test-all SUITE=training")
 def test_an_amount_is_compared_by_absolute_error(wider: Table, tmp_path: Path) -> None:
     model = Model(name="m", description="x", kind="amount", label="next_order_28d", inputs=("log_spend_*",), **QUICK)
     model = model.model_copy(update={"inputs": wider.resolve(model.inputs)})

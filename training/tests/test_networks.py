@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import numpy as np
 import pytest
 from sklearn.cluster import KMeans
@@ -85,6 +87,7 @@ def test_only_time_away_is_extrapolated() -> None:
     assert probe(5, 7 + np.log(10), 5) - probe(5, 7, 5) == pytest.approx(-np.log(10), abs=1e-3)
 
 
+@pytest.mark.skipif(os.environ.get("FOOTFALL_HEAVY") != "1", reason="it trains: make test-all SUITE=training")
 def test_fitting_is_repeatable_and_learns() -> None:
     random = np.random.default_rng(6)
     features = random.normal(size=(600, 10)).astype(np.float32)

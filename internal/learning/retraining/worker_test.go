@@ -32,6 +32,7 @@ echo "$id ended" >> log
 // Each request is trained by one worker at a time. If its worker dies or loses its connection,
 // another one begins again.
 func TestWorkers(t *testing.T) {
+	local.SkipUnlessHeavy(t)
 	python := os.Getenv("FOOTFALL_PYTHON")
 	if python == "" {
 		local.SkipMissing(t, `FOOTFALL_PYTHON is not set: run make setup, then eval "$(make -s env)"`)

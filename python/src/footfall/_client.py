@@ -155,7 +155,7 @@ class Client:
     def profiles(self, customer_ids: Iterable[str]) -> pd.DataFrame:
         """Returns the current scores and features of customers, in the order of their distinct IDs.
 
-        recency_days, usual_gap and overdue are those of rules; customer() also has the capped ones that models get.
+        recency_days, usual_gap and overdue are not capped, as in rules; customer() has the models' capped features.
         Unknown IDs have no row: a warning counts them, and attrs["not_found"] lists them.
         """
         if isinstance(customer_ids, str):
